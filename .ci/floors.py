@@ -9,14 +9,14 @@ from pathlib import Path
 
 # A crate must pass at least so many tests, so that none drop out unseen.
 FLOORS = {
-    "base": 37,
-    "cli": 39,
-    "client": 3,
+    "base": 38,
+    "cli": 40,
+    "client": 9,
     "core": 520,
     "disk": 46,
     "format2": 8,
     "handle": 5,
-    "http": 7,
+    "http": 9,
     "net": 214,
     "node": 215,
     "offline": 3,

@@ -111,7 +111,7 @@ stage cluster all_but_pages "three brokers that fail in turn, and network cuts, 
 stage upgrade all_but_pages "a rolling upgrade from an older release, and back" 'test_build; broker; held 1 stories 1200 .ci/cluster/rolling'
 stage compose everything "compose.yaml, the image's command, the Kubernetes manifests and the systemd unit, in namespaces" \
   'broker; held 24 steps 600 .ci/compose/run'
-stage docs everything "the commands of README.md and docs" 'test_build; broker; held 18 blocks 600 .ci/docs/run'
+stage docs everything "the commands of README.md and docs" 'test_build; broker; held 40 blocks 600 .ci/docs/run'
 stage monitoring everything "incidents in cluster health, in Prometheus and in the log" 'broker; held 11 steps 600 .ci/monitoring/run'
 stage librdkafka all_but_pages "its own tests" 'broker; lines "\| passed$" 110 cases 1200 .ci/librdkafka/run'
 stage java all_but_pages "the Java clients, admin clients and DumpLogSegments" 'broker; held 8 stories 900 .ci/java/run'
@@ -123,7 +123,7 @@ stage transactions everything "real clients, and applications that process exact
   'broker; held 19 "clients and stories" 1200 .ci/transactions/run'
 stage http all_but_pages "the HTTP API against its OpenAPI document, while brokers fail, and at its limits" \
   'broker; held 20 "checks and limits" 900 .ci/http/run'
-stage console all_but_pages "the console's pages in a browser" 'broker; held 17 steps 900 .ci/console/run'
+stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 28 steps 900 .ci/console/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'
 
 stage fuzz all_but_pages "every decoder, and the planted bugs" fuzz

@@ -3,15 +3,13 @@ import json
 from base64 import b64encode
 from collections.abc import Iterable
 from typing import Any
-from urllib.parse import parse_qsl, urlsplit
 
 from harness.process import held
-from playwright.sync_api import Browser, Route, expect
+from playwright.sync_api import Browser, expect
 from viewer import Viewer
 
-# What compaction has left: a dense start, a long gap, and a few records.
-SPARSE = [*range(10_000), *range(10**8, 10**8 + 3)]
-READS_MAX = 100
+# The first offset that a double cannot hold.
+HUGE = 2**53 + 1
 
 
 def record(offset: int, text: str) -> dict[str, Any]:
@@ -22,29 +20,22 @@ def shows(viewer: Viewer, values: Iterable[object]) -> None:
     expect(viewer.page.locator("summary .value")).to_have_text([str(it) for it in values])
 
 
-def sparse(viewer: Viewer) -> None:
-    reads: list[int] = []
-
-    def topic(route: Route) -> None:
-        data = route.fetch().json()
-        data["partitions"][0].update(start="0", stable=str(SPARSE[-1] + 1), end=str(SPARSE[-1] + 1))
-        route.fulfill(json=data)
-
-    def records(route: Route) -> None:
-        query = dict(parse_qsl(urlsplit(route.request.url).query))
-        reads.append(int(query["offset"]))
-        if len(reads) > READS_MAX:
-            route.fulfill(status=400, json={"message": "too many reads"})
-        else:
-            page = [it for it in SPARSE if it >= reads[-1]][:int(query["max_records"])]
-            route.fulfill(json=[record(it, str(it)) for it in page])
-
-    viewer.page.route("**/ui/api/topic?*", topic)
-    viewer.page.route("**/partitions/0/records?*", records)
-    viewer.open("topic", name="inbox", tab="records")
-    shows(viewer, SPARSE[::-1][:50])
-    viewer.page.unroute_all(behavior="wait")
-    held(f"the newest records, across a gap of 100 million offsets, in {len(reads)} reads")
+def huge(viewer: Viewer) -> None:
+    records = [record(it, str(it)) | {"topic": "inbox"} for it in (HUGE, HUGE - 1)]
+    page = {"records": records, "cursor": None, "searched": HUGE, "remaining": 0, "offline_partitions": []}
+    viewer.page.route("**/records:search?*", lambda it: it.fulfill(json=page), times=1)
+    viewer.open("topic", name="inbox")
+    expect(viewer.page.locator("summary .long")).to_have_text([f"{HUGE:,}", f"{HUGE - 1:,}"])
+    viewer.values.first.click()
+    viewer.page.context.grant_permissions(["clipboard-read"])
+    viewer.press("Copy record")
+    assert json.loads(viewer.page.evaluate("navigator.clipboard.readText()"))["offset"] == HUGE
+    viewer.press("Copy link")
+    with viewer.page.expect_request("**/records:search?*") as request:
+        viewer.page.goto(viewer.page.evaluate("navigator.clipboard.readText()"))
+    body = json.loads(request.value.post_data or "")
+    assert (body["start"], body["end"]) == (str(HUGE), str(HUGE + 1)), body
+    held("an offset beyond 2^53 stays exact in the list, in a copy and in a link")
 
 
 def truncated(viewer: Viewer) -> None:
@@ -59,7 +50,7 @@ def truncated(viewer: Viewer) -> None:
 
 def run(browser: Browser, url: str) -> None:
     viewer = Viewer(browser, url)
-    sparse(viewer)
+    huge(viewer)
     truncated(viewer)
     assert not viewer.faults, viewer.faults
     viewer.page.close()

@@ -36,6 +36,8 @@ class Shop(NamedTuple):
     urls: dict[int, Urls]
     issuer: Issuer
     clients: ExitStack
+    # The settings of a Java client that logs in as a superuser.
+    admin_properties: str
 
     def member(self, group: str, name: str, topic: str, protocol: str = "classic") -> Any:
         consumer = Consumer(client(self.cluster.addresses, group_id=group, client_id=name, group_protocol=protocol,
@@ -56,8 +58,11 @@ def create_topics(brokers: Cluster) -> None:
     assert producer.flush(60) == 0
 
 
-def create_users(brokers: Cluster, folder: Path, sasl_address: str) -> None:
-    """The listeners without a login keep every right. The user `analyst` may only read `orders`."""
+def create_users(brokers: Cluster, folder: Path, sasl_address: str) -> str:
+    """The listeners without a login keep every right, and `analyst` may only read `orders`.
+
+    Returns the settings of the superuser `admin`.
+    """
     (folder / "password").write_text(PASSWORD)
     for user in ("admin", "analyst"):
         brokers.seedlog("user", "set", user, "--password-file", str(folder / "password"))
@@ -67,9 +72,10 @@ def create_users(brokers: Cluster, folder: Path, sasl_address: str) -> None:
     brokers.seedlog("quota", "set", "--user", "analyst", "--consumer-byte-rate", "10MiB")
     brokers.seedlog("acl", "super-users", "User:ANONYMOUS", "User:admin")
     config = write_properties(folder / "admin.properties", {
-        "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
+        "bootstrap.servers": sasl_address, "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
         "sasl.jaas.config": jaas("PLAIN", "admin", PASSWORD)})
     output([brokers.binary, "acl", "enforce", "--execute", "-b", sasl_address, "--command-config", config])
+    return config
 
 
 def start_traffic(running: Shop) -> None:
@@ -101,12 +107,12 @@ def shop(binary: str, folder: Path, listed_origin: str) -> Iterator[Shop]:
         urls[node] = Urls(*(f"http://{it}" for it in (console, login, bare)))
         sasl_addresses.append(sasl)
         broker.options += [
-            f"--listener=http://{console}?console&origins={listed_origin}", f"--listener=bare://{bare}?http",
-            f"--listener=login://{login}?http&console&sasl=PLAIN+OAUTHBEARER", f"--listener=sasl://{sasl}?sasl=PLAIN"]
+            f"--listener=http://{console}?console&admin&origins={listed_origin}", f"--listener=bare://{bare}?http",
+            f"--listener=login://{login}?http&console&admin&sasl=PLAIN+OAUTHBEARER",
+            f"--listener=sasl://{sasl}?sasl=PLAIN", f"--audit-log={folder}/audit-{node}"]
     with brokers, ExitStack() as clients:
         wait_until("three brokers that are not fenced", lambda: "up=1,2,3" in brokers.seedlog("cluster", "status"))
         create_topics(brokers)
-        create_users(brokers, folder, sasl_addresses[0])
-        running = Shop(brokers, urls, issuer, clients)
+        running = Shop(brokers, urls, issuer, clients, create_users(brokers, folder, sasl_addresses[0]))
         start_traffic(running)
         yield running

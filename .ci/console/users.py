@@ -1,4 +1,6 @@
 """Logs in to the console, as a superuser and as a user with one right."""
+from base64 import urlsafe_b64decode
+
 from harness.process import held
 from playwright.sync_api import Browser, expect
 from shop import PASSWORD, Shop
@@ -24,10 +26,17 @@ def superuser(viewer: Viewer) -> None:
     expect(viewer.row("topic orders")).to_contain_text("User:analyst")
     expect(viewer.card("Quotas")).to_contain_text("10.0 MiB/s")
     viewer.check("access")
-    stored = viewer.page.evaluate("localStorage.length + sessionStorage.length + document.cookie.length")
-    assert stored == 0, "the browser has stored something"
+    viewer.page.reload()
+    expect(viewer.figure("You are")).to_have_text("User:admin")
+    stored = viewer.page.evaluate("[{...sessionStorage}, localStorage.length + document.cookie.length]")
+    token = stored[0]["token"]
+    assert stored == [{"token": token}, 0] and len(urlsafe_b64decode(token + "=")) == 32, stored
+    login = {"Authorization": f"Console {token}"}
+    assert viewer.page.request.get(f"{viewer.url}/brokers", headers=login).status == 200
     viewer.press("Log out")
-    held("a login with a password, which the browser does not store; users, ACLs and quotas")
+    viewer.sees("Log in to Seedlog")
+    assert viewer.page.request.get(f"{viewer.url}/brokers", headers=login).status == 401
+    held("a login survives a reload by a token that a logout ends; users, ACLs and quotas")
 
 
 def analyst(viewer: Viewer, token: str) -> None:
@@ -51,7 +60,7 @@ def analyst(viewer: Viewer, token: str) -> None:
     viewer.page.locator("summary").first.wait_for()
     viewer.press("Send a record")
     viewer.press("Send")
-    viewer.sees("not authorized")
+    viewer.sees("needs the right WRITE on topic orders")
     viewer.check("denied-send")
     held("a login with a token; a user with one right sees one topic, and the rest as denied")
 

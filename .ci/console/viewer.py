@@ -29,6 +29,7 @@ class Viewer:
         self.page = browser.new_page(viewport={"width": WIDE, "height": 800}, timezone_id="UTC")
         self.page.set_default_timeout(LIMIT_MS)
         self.faults: list[str] = []
+        self.values = self.page.locator("summary .value")
         self.page.add_init_script(WATCH_POLICY)
         self.page.on("pageerror", lambda it: self.faults.append(f"{it.message}\n{it.stack}"))
         self.page.on("console", lambda it: self.note(it.type, it.text))
@@ -40,7 +41,7 @@ class Viewer:
             self.faults.append(text)
 
     def note_request(self, url: str) -> None:
-        if not url.startswith(f"{self.url}/"):
+        if not url.startswith((f"{self.url}/", f"blob:{self.url}/")):
             self.faults.append(f"a request to {url}")
 
     def open(self, name: str, /, **query: object) -> None:
@@ -75,6 +76,8 @@ class Viewer:
         self.page.set_viewport_size({"width": NARROW, "height": 800})
         self.picture(f"{name}-narrow")
         assert self.page.evaluate("document.documentElement.scrollWidth") <= NARROW, f"{name} is too wide"
+        for dialog in self.page.get_by_role("dialog").all():
+            assert dialog.evaluate("(it) => it.scrollWidth <= it.clientWidth"), f"{name} is too wide"
         self.page.set_viewport_size({"width": WIDE, "height": 800})
 
     def check_policy(self) -> None:
@@ -90,4 +93,4 @@ class Viewer:
 
     def picture(self, name: str) -> None:
         if folder := os.environ.get("SCREENSHOTS"):
-            self.page.screenshot(path=f"{folder}/{name}.png", full_page=True)
+            self.page.screenshot(path=f"{folder}/{name}.png", full_page=not name.startswith("dialog"))

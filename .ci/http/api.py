@@ -7,6 +7,8 @@ from typing import Any, NamedTuple
 
 TOPIC = "clicks"
 PARTITIONS = range(3)
+# The id of a transaction that is open when the conformance run begins.
+TRANSACTION = "importer"
 PATIENCE_SECONDS = 120
 JSON = {"Content-Type": "application/json"}
 # What a request raises when its broker dies or does not answer in time.

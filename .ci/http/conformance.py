@@ -9,8 +9,9 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-from api import PARTITIONS, TOPIC, succeed
-from harness.process import bound, repeating
+from api import PARTITIONS, TOPIC, TRANSACTION, succeed
+from harness.clients import open_transaction
+from harness.process import bound, output, repeating
 from served import Served, single_broker
 
 HERE = Path(__file__).resolve().parent
@@ -41,7 +42,10 @@ def main(binary: str) -> None:
         document = json.loads(Path(file).read_text()) if file else succeed(served.address, "GET", "/openapi.json")
         # schemathesis leaves out the route from which it has read the document.
         (served.folder / "document.json").write_text(json.dumps(document))
+        output([binary, "acl", "mode", "log", "-b", served.kafka_address])
+        producer = open_transaction(served.kafka_address, TRANSACTION, "held", [0], 600_000)
         responses = fuzz(served, served.folder / "document.json")
+        del producer
     statuses = ", ".join(f"{count} of {it}" for it, count in sorted(Counter(it for _, it in responses).items()))
     print(f"   schemathesis finds no 5xx and no departure from the document | {statuses} | held")
     items = document["paths"].values()

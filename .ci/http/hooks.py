@@ -28,7 +28,16 @@ RULES_IN_WORDS = re.compile("|".join([
     r"-\d+ is not an offset",
     "INVALID_TIMESTAMP",
     "INVALID_REGULAR_EXPRESSION",
+    "INVALID_(CONFIG|PARTITIONS|REPLICATION_FACTOR|REPLICA_ASSIGNMENT|REQUEST|GROUP_ID|TOPIC_EXCEPTION)",
+    "UNACCEPTABLE_CREDENTIAL|DUPLICATE_RESOURCE",
+    "expected start, end, an offset",
+    "the filter has|a comparison needs a value",
+    "give exactly one of|give either offsets|partition_id needs topic_name|offsets name their own",
+    "a user name must|without User:|the password (is|must)|principal must name one user",
+    "a quota is a whole number",
+    "choose the pattern PREFIXED|the parameter resource_name is missing|host must be an IP address",
 ]))
+NUMBERS = ("partition", "partitions", "partition_id", "offset", "partitions_count", "shift", "max_records")
 numbers = count()
 # The paths of the instances that may still exist.
 instances: deque[str] = deque()
@@ -45,7 +54,7 @@ def existing(value: Any, name: str = "") -> Any:
         return {key: existing(it, key) for key, it in value.items()}
     if isinstance(value, list):
         return [existing(it, name) for it in value]
-    if name in ("partition", "partition_id", "offset") and isinstance(value, float) and value.is_integer():
+    if name in NUMBERS and isinstance(value, float) and value.is_integer():
         # JSON Schema counts 1e16 as an integer. The API does not, which the document can say only in words.
         value = int(value)
     if name in ("topic", "topics") and isinstance(value, str) and 0 < len(value) < 250 and mostly(value):
@@ -77,6 +86,32 @@ def new_instance(operation: str) -> dict[str, str]:
     return {"group": group, "instance": "it"}
 
 
+def new_topic() -> str:
+    """A topic that an operation may change or delete."""
+    name = f"topic-{next(numbers)}"
+    succeed(ADDRESS, "POST", f"/v3/clusters/{CLUSTER}/topics", {"topic_name": name})
+    return name
+
+
+def confine(operation: str, body: dict[str, Any]) -> None:
+    """Keeps a valid change small, and away from what other operations need."""
+    for name in ("partitions_count", "replication_factor"):
+        if re.fullmatch(r"\+?0*[1-9][0-9]{0,3}(\.0)?|[1-9][0-9]{4,8}", str(body.get(name))):
+            body[name] = 2 if name == "partitions_count" else 1
+    if operation == "createTopic" and re.fullmatch(r"[A-Za-z0-9._-]{1,249}", str(body.get("topic_name", ""))):
+        if isinstance(body["topic_name"], str):
+            body["topic_name"] = f"topic-{next(numbers)}"
+    entity = body.get("entity")
+    if isinstance(entity, dict):
+        # A default quota would throttle the other operations.
+        body["entity"] = {kind: "fuzzed" if name is None else name for kind, name in entity.items()}
+    if operation == "deleteGroup" and body.get("consumer_group_id") == "billing":
+        succeed(ADDRESS, "POST", f"/v3/clusters/{CLUSTER}/consumer-groups:reset",
+                {"consumer_group_id": "billing", "topic_name": TOPIC, "to": "end"})
+    if operation == "deleteUser" and body.get("name") == "ann":
+        succeed(ADDRESS, "POST", f"/v3/clusters/{CLUSTER}/users:alter", {"name": "ann", "password": "x"})
+
+
 def operation_id(case: Case) -> str:
     return str(case.operation.definition.raw["operationId"])
 
@@ -88,6 +123,8 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
     if re.fullmatch(r"[A-Za-z0-9._-]{1,249}", str(path.get("topic", ""))):
         # A tail of another topic would wait for ever.
         path["topic"] = TOPIC if mostly(path) else "absent" if operation == "tail" else path["topic"]
+        if operation in ("growTopic", "deleteTopic", "alterTopicConfigs", "trimTopic") and path["topic"] == TOPIC:
+            path["topic"] = new_topic()
     if "partition" in path:
         path["partition"] = existing(path["partition"], "partition")
     # A sequence of the stateful phase uses the instances that it has created itself.
@@ -97,6 +134,7 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
     case.path_parameters = path
     if isinstance(case.body, dict):
         case.body = existing(case.body)
+        confine(operation, case.body)
     if operation == "checkLiveness":
         # Otherwise the broker redirects to the console.
         case.headers["Accept"] = "application/json"

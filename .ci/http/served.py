@@ -16,6 +16,7 @@ class Served(NamedTuple):
     address: str
     pid: int
     folder: Path
+    kafka_address: str
 
 
 @contextmanager
@@ -25,5 +26,5 @@ def single_broker(binary: str) -> Iterator[Served]:
     with tempfile.TemporaryDirectory() as folder, dev(binary, Path(folder, "broker"), f"--http-port={port}") as broker:
         with Connection(broker.port) as connection:
             connection.create_topic(TOPIC, len(PARTITIONS))
-        yield Served(f"127.0.0.1:{port}", broker.process.pid, Path(folder))
+        yield Served(f"127.0.0.1:{port}", broker.process.pid, Path(folder), broker.addr)
         broker.stop(signal.SIGKILL)

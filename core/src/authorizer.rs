@@ -34,6 +34,22 @@ fn is_denial(acl: &AclBinding) -> bool {
     acl.permission_type != AclPermission::Allow.code()
 }
 
+impl Security {
+    /// Returns the ACL that decides a client's right: a matching denial, or else an ACL that allows it. It ignores the
+    /// mode and the superusers.
+    pub fn deciding_acl(
+        &self,
+        identity: &Identity,
+        operation: AclOperation,
+        resource: AclResourceType,
+        name: &str,
+    ) -> Option<AclBinding> {
+        let knobs = Knobs::default();
+        let authorizer = Authorizer::new(self, identity, &knobs);
+        authorizer.deciding_acl(operation, resource, name).cloned()
+    }
+}
+
 impl<'a> Authorizer<'a> {
     pub fn new(security: &'a Security, identity: &'a Identity, knobs: &'a Knobs) -> Self {
         let is_off = security.mode() == AuthorizerMode::Off;
@@ -79,14 +95,26 @@ impl<'a> Authorizer<'a> {
         if self.is_open {
             return Ok(());
         }
-        let mut verdict = Err(None);
+        match self.deciding_acl(operation, resource, name) {
+            Some(acl) if !is_denial(acl) => Ok(()),
+            other => Err(other),
+        }
+    }
+
+    fn deciding_acl(
+        &self,
+        operation: AclOperation,
+        resource: AclResourceType,
+        name: &str,
+    ) -> Option<&'a AclBinding> {
+        let mut allowing = None;
         for acl in self.matching(operation, resource, Some(name), name) {
             if is_denial(acl) {
-                return Err(Some(acl));
+                return Some(acl);
             }
-            verdict = Ok(());
+            allowing.get_or_insert(acl);
         }
-        verdict
+        allowing
     }
 
     /// Whether some resource of this type could have a name on which the client has the right (KIP-679).

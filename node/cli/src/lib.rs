@@ -21,8 +21,8 @@ mod inspect;
 mod interrupt;
 mod outage;
 mod output;
-mod position;
 mod produce;
+mod profile;
 mod quota;
 mod record_json;
 mod record_text;
@@ -107,14 +107,14 @@ enum Command {
     /// Make a stopped node the only voter of its cluster, after half of the voters or more are lost for good. First says
     /// what may be lost, and asks.
     Recover(recover::Recover),
-    /// List, create, alter, describe and delete topics.
+    /// List, create, alter, describe, trim and delete topics.
     Topic {
         #[command(subcommand)]
         command: Topic,
         #[command(flatten)]
         printing: OutputFlags,
     },
-    /// Show a cluster's health and members, and move its partitions.
+    /// Show a cluster's health, members and configs, and move its partitions.
     Cluster(Cluster),
     /// List, describe, reset and delete consumer groups.
     Group {
@@ -131,6 +131,13 @@ enum Command {
     Acl(Remote<acl::Acl>),
     /// Set, list and delete the quotas of users, client ids and IP addresses.
     Quota(Remote<quota::Quota>),
+    /// Save the address and the login of a cluster under a name, for --profile.
+    Profile {
+        #[command(subcommand)]
+        command: profile::Profile,
+        #[command(flatten)]
+        printing: OutputFlags,
+    },
     /// Dump a segment or journal file.
     Inspect {
         #[command(subcommand)]
@@ -138,7 +145,7 @@ enum Command {
     },
     /// Produce each line of standard input as a record, without its line ending.
     Produce(Produce),
-    /// Print a topic's records.
+    /// Print the records of topics.
     Consume(Consume),
     /// Benchmark any Kafka-compatible broker or cluster.
     Bench {
@@ -186,7 +193,14 @@ fn print_completions(shell: clap_complete::Shell) -> Result<(), CommandError> {
 }
 
 fn fail(error: &CommandError, matches: &ArgMatches) -> ExitCode {
-    report_error(&outage::explain(error, matches));
+    let mut text = outage::explain(error, matches);
+    // A default profile is easy to forget.
+    if let (Some(profile), CommandError::Client(_)) =
+        (Target::of(matches).and_then(|it| it.profile), error)
+    {
+        text += &format!(" (profile {profile})");
+    }
+    report_error(&text);
     ExitCode::from(error.exit_code())
 }
 
@@ -237,6 +251,7 @@ pub fn run() -> ExitCode {
         Command::User(it) => it.run(user::run),
         Command::Acl(it) => it.run(acl::run),
         Command::Quota(it) => it.run(quota::run),
+        Command::Profile { command, printing } => profile::run(&command, printing.output()),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data).map_err(CommandError::from),
         Command::Doctor(options) => doctor::run(&options),

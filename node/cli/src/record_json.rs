@@ -79,10 +79,10 @@ struct Printed<'a> {
     headers: Vec<(Cow<'a, str>, Option<Text<'a>>)>,
 }
 
-/// Formats a record as a line, without the line ending.
-pub fn line(partition: i32, record: &Record) -> String {
+/// Borrows a record's fields.
+pub fn borrowed(record: &Record) -> Borrowed<'_> {
     let headers = record.headers.iter();
-    let borrowed = Borrowed {
+    Borrowed {
         offset: record.offset,
         timestamp: record.timestamp,
         key: record.key.as_deref(),
@@ -90,11 +90,10 @@ pub fn line(partition: i32, record: &Record) -> String {
         headers: headers
             .map(|(name, value)| (name.as_bytes(), value.as_deref()))
             .collect(),
-    };
-    line_with_topic(None, partition, &borrowed)
+    }
 }
 
-/// Like [`line`], with a field for the topic if one is given. Bytes of a header name that are not UTF-8 become U+FFFD.
+/// Formats a record as a line, without the line ending. Bytes of a header name that are not UTF-8 become U+FFFD.
 pub fn line_with_topic(topic: Option<&str>, partition: i32, record: &Borrowed) -> String {
     let headers = record.headers.iter();
     let printed = Printed {
@@ -328,7 +327,7 @@ mod tests {
             headers in prop::collection::vec((any::<String>(), part()), 0..3),
         ) {
             let record = Record { offset: 7, timestamp, key, value, headers };
-            let mut read = parse(line(3, &record).as_bytes()).expect("read");
+            let mut read = parse(line_with_topic(None, 3, &borrowed(&record)).as_bytes()).expect("read");
             prop_assert_eq!((read.timestamp, read.partition), (Some(timestamp), Some(3)));
             (read.record.offset, read.record.timestamp) = (7, timestamp);
             prop_assert_eq!(read.record, record);

@@ -32,6 +32,8 @@ pub fn separator(text: &str) -> Result<String, &'static str> {
 pub struct Printer<'a> {
     /// Lines or JSON.
     pub format: Format,
+    /// The topic, if the records are of several. JSON and the columns of `meta` then name it.
+    pub topic: Option<&'a str>,
     /// Lines begin with partition, offset, timestamp and key.
     pub meta: bool,
     /// The separator between key and value. Without one, the key is omitted.
@@ -45,7 +47,8 @@ impl Printer<'_> {
     pub fn print(&self, out: &mut impl Write, partition: i32, record: &Record) -> io::Result<()> {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         if self.format == Format::Json {
-            let line = record_json::line(partition, record);
+            let line =
+                record_json::line_with_topic(self.topic, partition, &record_json::borrowed(record));
             return writeln!(
                 out,
                 "{}",
@@ -57,6 +60,9 @@ impl Printer<'_> {
             );
         }
         if self.meta {
+            if let Some(topic) = self.topic {
+                write!(out, "{topic}\t")?;
+            }
             write!(
                 out,
                 "{partition}\t{}\t{}\t",
@@ -89,6 +95,7 @@ mod tests {
     fn printed(format: Format, record: &Record) -> Vec<u8> {
         let printer = Printer {
             format,
+            topic: None,
             meta: false,
             separator: Some("::"),
             is_terminal: false,

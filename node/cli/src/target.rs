@@ -1,4 +1,4 @@
-//! The flags `--bootstrap` and `--command-config`, which every command that talks to a broker has.
+//! The flags `--bootstrap`, `--command-config` and `--profile`, which every command that talks to a broker has.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
@@ -20,9 +20,13 @@ pub struct Target {
     /// Broker address, or a comma-separated list of them. SEEDLOG_BOOTSTRAP also sets it.
     #[arg(long, short = 'b', visible_alias = "bootstrap-server", global = true, default_value = DEFAULT_ADDRESS, value_parser = addresses)]
     pub bootstrap: String,
-    /// Kafka client properties that say how to use TLS and log in: security.protocol, sasl.* and ssl.*.
+    /// Kafka client properties that say how to use TLS and log in: security.protocol, sasl.* and ssl.*. SEEDLOG_COMMAND_CONFIG
+    /// also sets it.
     #[arg(long, global = true, value_name = "FILE", value_hint = clap::ValueHint::FilePath, value_parser = command_config::read)]
     command_config: Option<CommandConfig>,
+    /// Take the address and the login from this profile; see `seedlog profile`. SEEDLOG_PROFILE also sets it.
+    #[arg(long, global = true, value_name = "NAME")]
+    pub profile: Option<String>,
 }
 
 /// The matches of the innermost subcommand that has these flags.
@@ -81,7 +85,8 @@ impl Target {
     }
 }
 
-fn addresses(text: &str) -> Result<String, &'static str> {
+/// Parses the value of `--bootstrap`.
+pub fn addresses(text: &str) -> Result<String, &'static str> {
     let has_port = |it| {
         with_port(it)
             .rsplit_once(':')

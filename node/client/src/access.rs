@@ -4,12 +4,13 @@ use seedlog_base::random::{self, RandomError};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, FEATURE, SUPER_USERS};
+use seedlog_core::metadata::decide_name;
 use seedlog_core::sasl::{Mechanism, ScramHash};
 use seedlog_core::secret::Secret;
-use serde_json::Value;
+use serde_json::{json, Value};
 
 use crate::call;
-use crate::error::{check_code, ClientError};
+use crate::error::{check_code, check_response, ClientError};
 use crate::routing::Client;
 
 /// Describes one user, or all of them in the order of their names.
@@ -48,14 +49,11 @@ fn alter_once(
         upsertions: upsertions.into(),
         ..Default::default()
     };
-    let results = call!(client, AlterUserScramCredentials, request).results;
-    results.iter().try_for_each(|it| {
-        check_code(
-            it.error,
-            &format!("user {}", it.user),
-            it.error_message.as_deref(),
-        )
-    })
+    let subject = format!("user {}", request.users().first().unwrap_or(&""));
+    check_response(
+        &client.call(&Request::AlterUserScramCredentials(request))?,
+        &subject,
+    )
 }
 
 /// Changes one user's credentials. Seedlog applies the changes together. Kafka takes only one in a request.
@@ -212,10 +210,10 @@ pub fn alter_quotas(client: &mut Client, changes: QuotaChanges) -> Result<(), Cl
         entries: vec![changes],
         validate_only: false,
     };
-    let entries = call!(client, AlterClientQuotas, request).entries;
-    entries
-        .iter()
-        .try_for_each(|it| check_code(it.error, "quotas", it.error_message.as_deref()))
+    check_response(
+        &client.call(&Request::AlterClientQuotas(request))?,
+        "quotas",
+    )
 }
 
 /// Builds a user's new credential, with a random salt.
@@ -235,6 +233,34 @@ pub fn upsertion(
         salt: salt.into(),
         salted_password: salted.expose().to_vec().into(),
     })
+}
+
+/// Refuses a principal that no client can have. A denial for it would look like a protection, and give none.
+pub fn check_principal(principal: &str) -> Result<(), String> {
+    match principal.split_once(':') {
+        Some(("User", _)) => Ok(()),
+        Some((kind, user)) if kind.eq_ignore_ascii_case("user") => {
+            Err(format!("no client can be '{principal}'; write User:{user}"))
+        }
+        _ => Err(format!(
+            "no client can be '{principal}'; a user of that name is User:{principal}"
+        )),
+    }
+}
+
+/// Whether an ACL applies to all resources of its type.
+pub fn is_wildcard(acl: &AclBinding) -> bool {
+    acl.resource_name == "*" && acl.pattern_type != AclPatternType::Prefixed.code()
+}
+
+/// Refuses an ACL on topics that no topic can match.
+pub fn check_topic_pattern(acl: &AclBinding) -> Result<(), String> {
+    let is_start_of_name = acl.pattern_type == AclPatternType::Prefixed.code()
+        && [".", ".."].contains(&&acl.resource_name[..]);
+    if acl.resource_type != AclResourceType::Topic.code() || is_wildcard(acl) || is_start_of_name {
+        return Ok(());
+    }
+    decide_name(&acl.resource_name)
 }
 
 /// The fields of an ACL. In lower case, these are also the keys in JSON.
@@ -278,6 +304,22 @@ pub fn acls_json(acls: &[AclBinding]) -> Value {
 /// The name of a credential's mechanism.
 pub fn mechanism_name(code: i8) -> &'static str {
     ScramHash::from_code(code).map_or("UNKNOWN", |it| Mechanism::Scram(it).name())
+}
+
+/// A user with the names of its mechanisms.
+pub fn user_json(user: &DescribedUser) -> Value {
+    let mechanisms = user
+        .credentials
+        .iter()
+        .map(|it| mechanism_name(it.mechanism));
+    json!({"name": user.user, "mechanisms": Value::from_iter(mechanisms)})
+}
+
+/// One object for each quota of an entity.
+pub fn quota_json(entry: &QuotaEntry) -> impl Iterator<Item = Value> + '_ {
+    entry.values.iter().map(|it| {
+        json!({"entity": entity_json(&entry.entity), "name": it.key, "value": quota_number(it.value)})
+    })
 }
 
 /// A quota's entity as a JSON object. A default's name is null.

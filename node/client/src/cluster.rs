@@ -410,6 +410,9 @@ pub fn config(
 pub struct Disk {
     pub sizes: BTreeMap<TopicPartition, u64>,
     pub free_bytes: Option<u64>,
+    /// The size of the file system.
+    pub total_bytes: Option<u64>,
+    pub directory: String,
 }
 
 impl Disk {
@@ -421,6 +424,8 @@ impl Disk {
         for dir in response.dirs {
             check_code(dir.error, &what, None)?;
             disk.free_bytes = dir.usable_bytes.try_into().ok();
+            disk.total_bytes = dir.total_bytes.try_into().ok();
+            disk.directory = dir.log_dir;
             for topic in dir.topics {
                 let each = topic.partitions.iter().map(|it| {
                     let key = TopicPartition::new(&topic.topic.name, it.index);

@@ -297,3 +297,26 @@ pub fn first_error(response: &Response) -> ErrorCode {
     response.for_each_error(|it| _ = first.get_or_insert(it));
     first.unwrap_or_default()
 }
+
+/// Fails with the first error in the response to an admin request, and with its message if the API has one.
+pub fn check_response(response: &Response, subject: &str) -> Result<(), ClientError> {
+    macro_rules! of_each {
+        ($results:expr) => {
+            ($results.iter())
+                .try_for_each(|it| check_code(it.error, subject, it.error_message.as_deref()))
+        };
+    }
+    match response {
+        Response::CreateTopics(it) => of_each!(it.topics),
+        Response::CreatePartitions(it) => of_each!(it.topics),
+        Response::DeleteTopics(it) => of_each!(it.topics),
+        Response::DescribeConfigs(it) => of_each!(it.results),
+        Response::IncrementalAlterConfigs(it) => of_each!(it.results),
+        Response::CreateAcls(it) => of_each!(it.results),
+        Response::DeleteAcls(it) => of_each!(it.results),
+        Response::AlterUserScramCredentials(it) => of_each!(it.results),
+        Response::AlterClientQuotas(it) => of_each!(it.entries),
+        _ => Ok(()),
+    }?;
+    check_code(first_error(response), subject, None)
+}

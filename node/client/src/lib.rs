@@ -6,7 +6,8 @@
 //! `security.rs` says how connections encrypt and log in. `producer.rs` drives the sans-IO producer. `topics.rs`,
 //! `records.rs`, `groups.rs`, `transactions.rs`, `cluster.rs` and `access.rs` wrap the requests that commands need.
 //! Errors are typed (`error.rs`), and carry no exit codes and no advice: the command line adds those. The console has
-//! its own transport, and shares the functions that build a request or read a response, and `trouble.rs`.
+//! its own transport, and shares the functions that build a request or read a response. It also shares
+//! `filter/`, `position.rs` and `trouble.rs`, so that both take the same expressions and use the same words.
 #![allow(missing_docs, reason = "the crate offers no API")]
 
 pub mod access;
@@ -14,10 +15,12 @@ pub mod clock;
 pub mod cluster;
 pub mod connection;
 pub mod error;
+pub mod filter;
 pub mod groups;
 pub mod http;
 pub mod outage;
 pub mod partitioner;
+pub mod position;
 pub mod producer;
 pub mod records;
 pub mod routing;

@@ -15,6 +15,18 @@ use crate::topics::Isolation;
 /// The maximum size of a decompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
 
+/// How long a consumer's Fetch waits for records.
+pub const FETCH_WAIT_MS: i32 = 500;
+
+/// Parses Kafka's `isolation.level`.
+pub fn isolation(text: &str) -> Result<Isolation, &'static str> {
+    match text {
+        "read_committed" => Ok(Isolation::ReadCommitted),
+        "read_uncommitted" => Ok(Isolation::ReadUncommitted),
+        _ => Err("expected read_committed or read_uncommitted"),
+    }
+}
+
 /// Requests a producer id and epoch.
 pub fn new_producer(client: &mut Client) -> Result<Session, ClientError> {
     init_producer(client, InitProducerIdRequest::default(), "a producer id")
@@ -69,8 +81,18 @@ pub fn base_offset(topic: &str, response: &Response) -> Result<i64, ClientError>
 }
 
 /// Builds a request that fetches each partition from its offset in `next`.
-pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>, isolation: Isolation) -> Request {
+pub fn fetch_request(
+    topic: TopicRef,
+    next: &BTreeMap<i32, i64>,
+    isolation: Isolation,
+    max_wait_ms: i32,
+) -> Request {
     let positions = next.iter().map(|(index, offset)| (*index, *offset));
     let topics = vec![topic_fetch(topic, positions, 4 << 20)];
-    Request::Fetch(consumer::fetch_request(topics, isolation, 500, 16 << 20))
+    Request::Fetch(consumer::fetch_request(
+        topics,
+        isolation,
+        max_wait_ms,
+        16 << 20,
+    ))
 }

@@ -427,7 +427,7 @@ impl Client {
         let max_wait_ms = match shares.len() {
             ..=1 => request.max_wait_ms,
             _ if self.is_busy => 0,
-            leaders => ROUND_MS / leaders as i32,
+            leaders => request.max_wait_ms.min(ROUND_MS / leaders as i32),
         };
         for (leader, share) in shares {
             let mut part = request.clone();

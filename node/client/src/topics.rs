@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::{list_offsets_request, metadata_request, TopicPartition};
 pub use seedlog_net::consumer::{topic_ref, Isolation, EARLIEST, LATEST};
 
-use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use crate::error::{check_code, check_response, with_retries, ClientError, ClientErrorKind};
 use crate::routing::Client;
 use crate::{call, response};
 
@@ -139,11 +140,11 @@ pub fn isolated_offsets(
     })
 }
 
-/// Builds a request for all configs of a topic, the inherited ones too.
-pub fn topic_configs_request(name: &str) -> DescribeConfigsRequest {
+/// Builds a request for all configs of a topic or a broker, the inherited ones too.
+pub fn configs_request(resource_type: i8, name: &str) -> DescribeConfigsRequest {
     DescribeConfigsRequest {
         resources: vec![ConfigQuery {
-            resource_type: RESOURCE_TOPIC,
+            resource_type,
             resource_name: name.to_string(),
             keys: None,
         }],
@@ -151,14 +152,16 @@ pub fn topic_configs_request(name: &str) -> DescribeConfigsRequest {
     }
 }
 
+/// Reads the response to a [`configs_request`]. `owner` names the resource in an error.
+pub fn configs_in(response: Response, owner: &str) -> Result<Vec<DescribedConfig>, ClientError> {
+    check_response(&response, &format!("configs of {owner}"))?;
+    let results = response!(DescribeConfigs, response).results;
+    Ok(results.into_iter().flat_map(|it| it.configs).collect())
+}
+
 pub fn topic_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, ClientError> {
-    let mut configs = Vec::new();
-    for result in call!(client, DescribeConfigs, topic_configs_request(name)).results {
-        let what = format!("configs of {name}");
-        check_code(result.error, &what, result.error_message.as_deref())?;
-        configs.extend(result.configs);
-    }
-    Ok(configs)
+    let request = Request::DescribeConfigs(configs_request(RESOURCE_TOPIC, name));
+    configs_in(client.call(&request)?, name)
 }
 
 /// Applies the same config changes to each of these topics. `None` stands for the cluster-wide broker config.
@@ -175,16 +178,16 @@ pub fn alter_configs(
     alter_resources(client, resources.collect())
 }
 
-/// Changes one config of one node.
-pub fn alter_node_config(
+/// Changes the configs of one node.
+pub fn alter_node_configs(
     client: &mut Client,
     node: NodeId,
-    change: ConfigChange,
+    configs: Vec<ConfigChange>,
 ) -> Result<(), ClientError> {
     let resource = ConfigChanges {
         resource_type: RESOURCE_BROKER,
         resource_name: node.0.to_string(),
-        configs: vec![change],
+        configs,
     };
     alter_resources(client, vec![resource])
 }
@@ -205,25 +208,77 @@ fn alter_resources(client: &mut Client, resources: Vec<ConfigChanges>) -> Result
     })
 }
 
-/// Increases the number of partitions of a topic to `total`.
+/// Builds a request that increases the number of partitions of a topic to `total`.
+pub fn create_partitions_request(
+    name: &str,
+    total: i32,
+    timeout_ms: i32,
+) -> CreatePartitionsRequest {
+    CreatePartitionsRequest {
+        topics: vec![TopicGrowth {
+            name: name.to_string(),
+            total,
+            assignments: None,
+        }],
+        timeout_ms,
+        validate_only: false,
+    }
+}
+
 pub fn create_partitions(
     client: &mut Client,
     name: &str,
     total: i32,
     validate_only: bool,
 ) -> Result<(), ClientError> {
-    let request = CreatePartitionsRequest {
-        topics: vec![TopicGrowth {
-            name: name.to_string(),
-            total,
-            assignments: None,
-        }],
-        timeout_ms: 30_000,
+    let request = Request::CreatePartitions(CreatePartitionsRequest {
         validate_only,
-    };
-    let subject = format!("topic {name}");
-    let topics = call!(client, CreatePartitions, request).topics;
-    (topics.iter()).try_for_each(|it| check_code(it.error, &subject, it.error_message.as_deref()))
+        ..create_partitions_request(name, total, 30_000)
+    });
+    check_response(&client.call(&request)?, &format!("topic {name}"))
+}
+
+pub fn delete_topic_request(name: &str, timeout_ms: i32) -> Request {
+    Request::DeleteTopics(DeleteTopicsRequest {
+        topics: vec![topic_ref(name).into()],
+        topic_names: Vec::new(),
+        timeout_ms,
+    })
+}
+
+/// Builds a DeleteRecords for each leader. `starts` has the first offset to keep, by partition.
+pub fn delete_records_requests(
+    topic: &TopicMetadata,
+    starts: &BTreeMap<i32, i64>,
+    timeout_ms: i32,
+) -> Result<Vec<(NodeId, Request)>, ClientError> {
+    let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+    for partition in &topic.partitions {
+        let index = partition.index;
+        let Some(&offset) = starts.get(&index) else {
+            continue;
+        };
+        if partition.leader == NodeId::NONE {
+            let subject = format!("{}/{index}", topic.name());
+            return Err(ClientError::broker(
+                ErrorCode::LeaderNotAvailable,
+                &subject,
+                None,
+            ));
+        }
+        by_leader
+            .entry(partition.leader)
+            .or_default()
+            .push(NewLogStart { index, offset });
+    }
+    let each = by_leader.into_iter().map(|(leader, partitions)| {
+        let topics = vec![TopicLogStarts::new(topic_ref(topic.name()), partitions)];
+        (
+            leader,
+            Request::DeleteRecords(DeleteRecordsRequest { topics, timeout_ms }),
+        )
+    });
+    Ok(each.collect())
 }
 
 /// Where a config's value is set.

@@ -8,7 +8,7 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_net::proxy::Session;
 
 use crate::cluster::TopicPartition;
-use crate::error::{check_code, first_error, with_retries, ClientError};
+use crate::error::{check_code, check_response, with_retries, ClientError};
 use crate::records::init_producer;
 use crate::routing::Client;
 use crate::topics::{metadata, topic_ref};
@@ -19,11 +19,6 @@ pub const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
 
 fn subject(id: &str) -> String {
     format!("transactional id {id}")
-}
-
-/// Fails with the first error of a response.
-fn check(response: &Response, subject: &str) -> Result<(), ClientError> {
-    check_code(first_error(response), subject, None)
 }
 
 /// The holder of a transactional id.
@@ -68,7 +63,7 @@ impl Producer {
             ..Default::default()
         });
         let what = format!("produce to {topic}/{index}");
-        with_retries(|| check(&client.call_with_reconnect(&request)?, &what))
+        with_retries(|| check_response(&client.call_with_reconnect(&request)?, &what))
     }
 
     /// Commits or aborts the transaction.
@@ -81,14 +76,19 @@ impl Producer {
             ..Default::default()
         });
         let what = subject(&self.transactional_id);
-        match client.call(&request).and_then(|it| check(&it, &what)) {
+        match client
+            .call(&request)
+            .and_then(|it| check_response(&it, &what))
+        {
             Ok(()) => Ok(()),
             Err(error) if error.code() != ErrorCode::None && error.retry_for.is_zero() => {
                 Err(EndError::Refused(error))
             }
             // The first attempt may have taken effect, so no later refusal proves the opposite.
-            Err(_) => with_retries(|| check(&client.call_with_reconnect(&request)?, &what))
-                .map_err(EndError::InDoubt),
+            Err(_) => {
+                with_retries(|| check_response(&client.call_with_reconnect(&request)?, &what))
+                    .map_err(EndError::InDoubt)
+            }
         }
     }
 }
@@ -111,7 +111,7 @@ pub fn list(
     let mut all = with_retries(|| {
         let mut all = Vec::new();
         for response in client.call_all(&request)? {
-            check(&response, "list of transactions")?;
+            check_response(&response, "list of transactions")?;
             all.extend(response!(ListTransactions, response).transactions);
         }
         Ok(all)
@@ -146,7 +146,7 @@ pub fn describe(client: &mut Client, id: &str) -> Result<DescribedTransaction, C
     client.find_transaction_coordinator(id)?;
     with_retries(|| {
         let response = client.call_with_reconnect(&describe_request(id))?;
-        check(&response, &subject(id))?;
+        check_response(&response, &subject(id))?;
         match response {
             Response::DescribeTransactions(mut it) if it.transactions.len() == 1 => {
                 Ok(it.transactions.remove(0))
@@ -158,7 +158,7 @@ pub fn describe(client: &mut Client, id: &str) -> Result<DescribedTransaction, C
 
 /// Fails unless an ACL for all ids lets the user describe them. [`list`] leaves out the others without an error.
 pub fn check_sees_all(client: &mut Client) -> Result<(), ClientError> {
-    match check(&client.call(&describe_request("*"))?, &subject("*")) {
+    match check_response(&client.call(&describe_request("*"))?, &subject("*")) {
         Err(error) if error.code() == ErrorCode::TransactionalIdAuthorizationFailed => Err(error),
         _ => Ok(()),
     }
@@ -214,7 +214,7 @@ pub fn write_abort_marker(
     let response = client.call(&Request::WriteTxnMarkers(WriteTxnMarkersRequest {
         markers,
     }))?;
-    check(&response, &format!("abort marker for {key}"))
+    check_response(&response, &format!("abort marker for {key}"))
 }
 
 /// For how long the transaction has been open, by this machine's clock; `None` if it is complete.

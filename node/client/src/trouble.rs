@@ -36,10 +36,17 @@ pub fn kind(
 
 /// Why the high watermark stands still, if no leader says so.
 pub fn without_leader(partition: &DescribedPartition) -> String {
-    let elr = Vec::from_iter(partition.elr.iter().flatten().map(|it| it.0.to_string())).join(",");
+    let elr = Vec::from_iter(
+        partition
+            .elr
+            .iter()
+            .flatten()
+            .map(|it| format!("broker {}", it.0)),
+    )
+    .join(" or ");
     match partition.leader.0 {
         ..0 if elr.is_empty() => "no replica is sure to hold all that was committed; see `seedlog cluster elect --unclean`".into(),
-        ..0 => format!("no broker is up that holds all that was committed: start one of {elr}"),
+        ..0 => format!("no broker is up that holds all that was committed: start {elr}"),
         leader => format!("broker {leader} does not answer as the leader"),
     }
 }

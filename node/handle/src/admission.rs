@@ -45,7 +45,7 @@ fn locked(counts: &Mutex<Counts>) -> MutexGuard<'_, Counts> {
 }
 
 /// The connections of one broker, by address.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Admission {
     per_address_max: u64,
     unauthenticated_max: u64,
@@ -60,6 +60,17 @@ impl Admission {
             unauthenticated_max,
             counts: Arc::default(),
         }
+    }
+
+    /// The number of open connections from each address.
+    pub fn by_address(&self) -> Vec<(IpAddr, u64)> {
+        let counts = locked(&self.counts);
+        Vec::from_iter(
+            counts
+                .open
+                .iter()
+                .map(|(address, count)| (*address, *count)),
+        )
     }
 
     /// Counts a new connection, unless its address has too many.

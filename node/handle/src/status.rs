@@ -12,6 +12,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::connections::Connections;
 use crate::metrics::cluster::ClusterMetrics;
 use crate::metrics::security::SecurityMetrics;
 use crate::space::DiskSpace;
@@ -49,6 +50,8 @@ pub struct Status {
     pub full_shards: AtomicUsize,
     /// `max.connections`, or fewer if file descriptors are short.
     pub sockets: AtomicUsize,
+    /// The open client connections.
+    pub connections: Option<Connections>,
     /// While the node has lost its controller: who is missing.
     pub outage: watch::Sender<Option<String>>,
     /// The peer links, if the node has a peer port.

@@ -22,8 +22,8 @@ use tokio::time::{sleep, timeout, Instant};
 
 use super::error::ApiError;
 
-/// The client id of all requests. Quotas can name it.
-const CLIENT_ID: &str = "seedlog-http";
+/// The client id of all requests but those of `admin/`. Quotas can name it.
+pub const CLIENT_ID: &str = "seedlog-http";
 /// The wait for a response, beyond a Fetch's own. It exceeds the time that a request allows its broker.
 const TIMEOUT: Duration = Duration::from_secs(7);
 /// The leaders of a topic are looked up again after this time, which is also how soon a request leaves a lost leader.
@@ -112,10 +112,11 @@ impl Brokers {
         &self,
         node: NodeId,
         identity: &Identity,
+        client_id: &str,
         request: Request,
         omits_records: bool,
     ) -> Result<Response, ErrorCode> {
-        let (mut codec, token) = (Connection::new(CLIENT_ID), self.next_number());
+        let (mut codec, token) = (Connection::new(client_id), self.next_number());
         let proxied = Proxied {
             omits_records,
             ..Proxied::new(token, identity, codec.request(&request).1)
@@ -151,7 +152,19 @@ impl Brokers {
         identity: &Identity,
         request: Request,
     ) -> Result<Response, ErrorCode> {
-        self.exchange(node, identity, request, false).await
+        self.call_as(node, identity, CLIENT_ID, request).await
+    }
+
+    /// [`Brokers::call`] with this client id.
+    pub async fn call_as(
+        &self,
+        node: NodeId,
+        identity: &Identity,
+        client_id: &str,
+        request: Request,
+    ) -> Result<Response, ErrorCode> {
+        self.exchange(node, identity, client_id, request, false)
+            .await
     }
 
     /// Sends a Fetch only to learn when there are records. It returns none, and is charged to no quota.
@@ -160,7 +173,8 @@ impl Brokers {
         node: NodeId,
         fetch: Request,
     ) -> Result<Response, ErrorCode> {
-        self.exchange(node, &Identity::BROKER, fetch, true).await
+        self.exchange(node, &Identity::BROKER, CLIENT_ID, fetch, true)
+            .await
     }
 
     /// Like [`Brokers::call`], but gives up as soon as this partition has another leader.

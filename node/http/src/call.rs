@@ -1,8 +1,11 @@
 //! One admitted request, as its handler sees it.
 
+use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::rc::Rc;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
@@ -11,8 +14,10 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::StatusCode;
+use seedlog_net::consumer::Isolation;
 use serde::de::DeserializeOwned;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 
 use super::client::Client;
 use super::error::ApiError;
@@ -26,6 +31,10 @@ use super::{body, json};
 const STREAMS_MAX: usize = 1_000;
 /// The most Fetch requests that return records at the same time. Their responses are outside the pool.
 const FETCHES_MAX: usize = 16;
+/// The most pages of searches that are filled at the same time. Their records are outside the pool.
+const SEARCHES_MAX: usize = 4;
+/// How long a further page waits for its turn.
+const SEARCH_WAIT: Duration = Duration::from_secs(10);
 
 /// The limits that all requests share.
 pub struct Limits {
@@ -33,6 +42,9 @@ pub struct Limits {
     pub fetches: Semaphore,
     /// One permit for each worker thread. A queue for them would hold fetched records and pages outside the pool.
     pub encoders: Arc<Semaphore>,
+    /// A search with a filter holds this while it tests records, and while it pauses after that.
+    pub search_turn: Mutex<()>,
+    searches: Arc<Semaphore>,
     streams: Arc<Semaphore>,
 }
 
@@ -42,12 +54,21 @@ impl Default for Limits {
             pool: Pool::default(),
             fetches: Semaphore::new(FETCHES_MAX),
             encoders: Arc::new(Semaphore::new(workers::threads())),
+            search_turn: Mutex::new(()),
+            searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
     }
 }
 
 impl Limits {
+    /// Counts the page of a search.
+    pub async fn begin_search(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        let permit = timeout(SEARCH_WAIT, self.searches.clone().acquire_owned()).await;
+        let permit = permit.ok().and_then(Result::ok);
+        permit.ok_or_else(|| ApiError::unavailable("the broker is busy with other searches"))
+    }
+
     /// Counts something that stays open.
     pub fn open_stream(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         let full = |_| {
@@ -89,6 +110,17 @@ impl TryFrom<String> for Format {
     }
 }
 
+/// An isolation level by its name in Kafka.
+pub struct IsolationLevel(pub Isolation);
+
+impl FromStr for IsolationLevel {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<IsolationLevel, Self::Err> {
+        seedlog_client::records::isolation(text).map(IsolationLevel)
+    }
+}
+
 pub const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
 pub const BINARY_V2: &str = "application/vnd.kafka.binary.v2+json";
 pub const TEXT_V2: &str = "application/vnd.kafka.text.v2+json";
@@ -117,6 +149,8 @@ pub struct Call {
     pub base_url: String,
     /// The listener's option `verbatim-keys`.
     pub has_verbatim_keys: bool,
+    /// The listener's option `admin`.
+    pub has_admin: bool,
 }
 
 impl Call {
@@ -134,6 +168,42 @@ impl Call {
             (_, Some(_)) => Err(ApiError::invalid(format!("{name} is given twice"))),
             (value, None) => Ok(value.and_then(Result::ok)),
         }
+    }
+
+    /// A parameter whose parser names the cause of an error.
+    pub fn parsed<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<T>, ApiError> {
+        let text = self.parameter::<String>(name, "text")?;
+        let value = text.map(|it| it.parse()).transpose();
+        value.map_err(|why| ApiError::invalid(format!("{name}: {why}")))
+    }
+
+    /// Refuses any parameter but these.
+    pub fn check_parameters(&self, known: &[&str]) -> Result<(), ApiError> {
+        let query = self.head.uri.query().unwrap_or_default();
+        match form_urlencoded::parse(query.as_bytes()).find(|(name, _)| !known.contains(&&name[..]))
+        {
+            Some((name, _)) => Err(ApiError::invalid(format!(
+                "this route has no parameter {name}"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The parameter `isolation`.
+    pub fn isolation(&self) -> Result<Isolation, ApiError> {
+        Ok(self
+            .parsed("isolation")?
+            .map_or(Isolation::ReadCommitted, |IsolationLevel(it)| it))
+    }
+
+    /// The parameter `partitions`.
+    pub fn partitions(&self) -> Result<Option<BTreeSet<i32>>, ApiError> {
+        const EXPECTED: &str = "numbers with commas between them";
+        let list = self.parameter::<String>("partitions", EXPECTED)?;
+        let indexes = list
+            .map(|it| it.split(',').map(str::parse).collect())
+            .transpose();
+        indexes.map_err(|_| ApiError::invalid(format!("partitions must be {EXPECTED}")))
     }
 
     /// A parameter that is a number from 0 on.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedlog_client::position::Position;
 use seedlog_client::response;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -14,11 +15,13 @@ use seedlog_net::consumer::{
 };
 use tokio::time::{sleep, Instant};
 
-use super::brokers::Brokers;
+use super::brokers::{Brokers, CLIENT_ID};
 use super::error::{check, ApiError};
 
 /// How long a temporary error is retried.
 const RETRY_WINDOW: Duration = Duration::from_secs(10);
+/// The most partitions in one request.
+pub const PARTITIONS_PER_REQUEST: usize = 2_000;
 pub const BACKOFF: Duration = Duration::from_millis(50);
 
 /// Repeats `attempt` while it fails with a temporary error.
@@ -40,12 +43,28 @@ pub async fn with_retries<T>(
 pub struct Client {
     pub brokers: Rc<Brokers>,
     pub identity: Identity,
+    /// The client id of [`Client::call_at`].
+    pub id: &'static str,
+    /// The isolation level of fetches and of offset lookups.
+    pub isolation: Isolation,
 }
 
 impl Client {
+    pub fn new(brokers: Rc<Brokers>, identity: Identity) -> Client {
+        Client {
+            brokers,
+            identity,
+            id: CLIENT_ID,
+            isolation: Isolation::ReadCommitted,
+        }
+    }
+
     /// Sends a request to a broker, once.
     pub async fn call_at(&self, node: NodeId, request: Request) -> Result<Response, ApiError> {
-        let response = self.brokers.call(node, &self.identity, request).await;
+        let response = self
+            .brokers
+            .call_as(node, &self.identity, self.id, request)
+            .await;
         response.map_err(|_| {
             ApiError::unavailable(format!("broker {} is busy or does not respond", node.0))
         })
@@ -69,6 +88,7 @@ impl Client {
     pub async fn topic(&self, name: &str, creates: bool) -> Result<TopicMetadata, ApiError> {
         let mut request = metadata_request([name]);
         request.allow_auto_topic_creation = creates;
+        request.topic_operations = true;
         with_retries(async || {
             let topics = self.metadata(request.clone()).await?.topics;
             let topic = topics.into_iter().next().unwrap_or_default();
@@ -84,8 +104,7 @@ impl Client {
             .ok_or_else(|| ApiError::no_partition(topic, index))
     }
 
-    /// Looks up the offset of each partition at a timestamp, as a read_committed consumer sees it. After the last
-    /// record, that is -1.
+    /// Looks up the offset of each partition at a timestamp. After the last record, that is -1.
     async fn list_offsets(
         &self,
         topic: &str,
@@ -100,8 +119,11 @@ impl Client {
             let share = shares.entry(leaders.of(index)).or_default();
             share.push(TopicPartition::new(topic, index));
         }
-        for share in shares.into_values() {
-            let request = list_offsets_request(&share, timestamp, Isolation::ReadCommitted, 5_000);
+        for share in shares
+            .values()
+            .flat_map(|it| it.chunks(PARTITIONS_PER_REQUEST))
+        {
+            let request = list_offsets_request(share, timestamp, self.isolation, 5_000);
             let sent = (self.brokers).call_leader(topic, share[0].index, &self.identity, request);
             let response = (sent.await).map_err(|it| ApiError::kafka(it, &subject, None))?;
             let topics = response!(ListOffsets, response).topics;
@@ -133,6 +155,24 @@ impl Client {
         .await
     }
 
+    /// The offset of a position in each of the partitions that end at `ends`.
+    pub async fn resolve(
+        &self,
+        topic: &str,
+        position: Position,
+        ends: &BTreeMap<i32, i64>,
+    ) -> Result<BTreeMap<i32, i64>, ApiError> {
+        if position == Position::End {
+            return Ok(ends.clone());
+        }
+        let indexes = Vec::from_iter(ends.keys().copied());
+        let found = self.offsets(topic, &indexes, position.timestamp()).await?;
+        let each = found.into_iter().filter_map(|(index, found)| {
+            Some((index, position.resolve(found, *ends.get(&index)?)))
+        });
+        Ok(each.collect())
+    }
+
     /// [`Client::offsets`] for one partition.
     pub async fn offset(
         &self,
@@ -145,13 +185,29 @@ impl Client {
 
     /// The broker that coordinates a group.
     pub async fn coordinator(&self, group: &str) -> Result<NodeId, ApiError> {
+        self.find_coordinator(0, group, &format!("group {group}"))
+            .await
+    }
+
+    pub async fn transaction_coordinator(&self, id: &str) -> Result<NodeId, ApiError> {
+        self.find_coordinator(1, id, &format!("transactional id {id}"))
+            .await
+    }
+
+    async fn find_coordinator(
+        &self,
+        key_type: i8,
+        key: &str,
+        subject: &str,
+    ) -> Result<NodeId, ApiError> {
         let request = Request::FindCoordinator(FindCoordinatorRequest {
-            keys: vec![group.into()],
+            key_type,
+            keys: vec![key.into()],
             ..FindCoordinatorRequest::default()
         });
         let mut found = response!(FindCoordinator, self.call(request).await?).coordinators;
         let found = found.pop().unwrap_or_default();
-        check(found.error, &format!("group {group}")).map(|()| found.node)
+        check(found.error, subject).map(|()| found.node)
     }
 
     /// Sends a request that may be repeated to a group's coordinator, wherever that is.

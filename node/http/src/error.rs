@@ -2,6 +2,7 @@
 
 use hyper::StatusCode;
 use seedlog_client::error::ClientError;
+use seedlog_core::api::{AclOperation, AclResourceType};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::proxy::Failure;
 
@@ -21,6 +22,7 @@ pub struct ApiError {
 }
 
 impl ApiError {
+    pub const TOPIC_EXISTS: u16 = 40002;
     pub const NO_TOPIC: u16 = 40401;
     pub const NO_PARTITION: u16 = 40402;
     pub const NO_INSTANCE: u16 = 40403;
@@ -68,6 +70,8 @@ impl ApiError {
             | GroupAuthorizationFailed
             | ClusterAuthorizationFailed
             | TransactionalIdAuthorizationFailed => ApiError::FORBIDDEN,
+            TopicAlreadyExists => ApiError::TOPIC_EXISTS,
+            TransactionalIdNotFound | ResourceNotFound => 404,
             MessageTooLarge | RecordListTooLarge => 413,
             OutOfOrderSequenceNumber
             | InvalidProducerEpoch
@@ -79,6 +83,8 @@ impl ApiError {
             | GroupIdNotFound
             | GroupMaxSizeReached
             | InconsistentGroupProtocol
+            | SecurityDisabled
+            | UnsupportedVersion
             | RebalanceInProgress => ApiError::WRONG_STATE,
             InvalidTopic
             | InvalidRecord
@@ -90,6 +96,12 @@ impl ApiError {
             | OffsetOutOfRange
             | OffsetMetadataTooLarge
             | InvalidCommitOffsetSize
+            | InvalidConfig
+            | InvalidPartitions
+            | InvalidReplicationFactor
+            | InvalidReplicaAssignment
+            | UnacceptableCredential
+            | DuplicateResource
             | PolicyViolation => ApiError::INVALID,
             _ => ApiError::RETRIABLE,
         };
@@ -154,4 +166,37 @@ pub fn check(error: ErrorCode, subject: &str) -> Result<(), ApiError> {
         ErrorCode::None => Ok(()),
         error => Err(ApiError::kafka(error, subject, None)),
     }
+}
+
+/// Makes a denial name the right that is missing. Any other error stays as it is.
+pub fn needs(
+    operation: AclOperation,
+    resource: AclResourceType,
+    name: &str,
+) -> impl Fn(ApiError) -> ApiError + '_ {
+    move |error| {
+        if error.code != ApiError::FORBIDDEN {
+            return error;
+        }
+        let resource = match resource {
+            AclResourceType::Cluster => "the cluster".into(),
+            _ => format!(
+                "{} {name}",
+                resource.name().to_lowercase().replace('_', " ")
+            ),
+        };
+        let why = format!(
+            "not authorized: this needs the right {} on {resource}",
+            operation.name()
+        );
+        ApiError::new(error.code, why)
+    }
+}
+
+pub fn needs_on_topic(operation: AclOperation, name: &str) -> impl Fn(ApiError) -> ApiError + '_ {
+    needs(operation, AclResourceType::Topic, name)
+}
+
+pub fn needs_on_cluster(operation: AclOperation) -> impl Fn(ApiError) -> ApiError {
+    needs(operation, AclResourceType::Cluster, "")
 }

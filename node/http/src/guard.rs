@@ -63,8 +63,8 @@ pub fn listed_origin(options: &HttpOptions, head: &Parts) -> Option<HeaderValue>
     is_listed.then(|| origin.clone())
 }
 
-/// Refuses a request that a page on another origin has caused. `host` is from [`check_host`].
-pub fn check_origin(listener: &Listener, host: &str, head: &Parts) -> Result<(), ApiError> {
+/// Whether no page on another origin has caused the request. `host` is from [`check_host`].
+fn is_same_origin(host: &str, head: &Parts) -> bool {
     let is_own = match header(&head.headers, ORIGIN) {
         // A load balancer may end TLS, so the scheme does not count.
         Some(origin) => origin
@@ -74,7 +74,24 @@ pub fn check_origin(listener: &Listener, host: &str, head: &Parts) -> Result<(),
     };
     let is_link = head.method == Method::GET && ["/", "/ui", "/ui/"].contains(&head.uri.path());
     let site = header(&head.headers, "sec-fetch-site");
-    if is_own && (is_link || matches!(site, None | Some("same-origin" | "none"))) {
+    is_own && (is_link || matches!(site, None | Some("same-origin" | "none")))
+}
+
+/// Refuses an admin request on a listener without the option `admin`, and from any other site, even a listed one.
+pub fn check_admin(options: &HttpOptions, host: &str, head: &Parts) -> Result<(), ApiError> {
+    let why = if !options.has_admin {
+        "this route changes the cluster, so its listener needs the option admin"
+    } else if !is_same_origin(host, head) {
+        "no page of another origin may change the cluster"
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::new(ApiError::FORBIDDEN, why))
+}
+
+/// Refuses a request that a page on another origin has caused.
+pub fn check_origin(listener: &Listener, host: &str, head: &Parts) -> Result<(), ApiError> {
+    if is_same_origin(host, head) {
         Ok(())
     } else {
         Err(ApiError::new(

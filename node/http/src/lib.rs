@@ -8,6 +8,7 @@
 //! quota and acknowledgement.
 #![allow(missing_docs, reason = "the crate offers no API")]
 
+mod admin;
 mod body;
 mod brokers;
 mod call;
@@ -18,6 +19,7 @@ mod error;
 mod guard;
 mod json;
 mod login;
+mod login_tokens;
 mod memory;
 pub mod metrics;
 mod page;
@@ -28,6 +30,7 @@ mod records;
 mod reply;
 mod routes;
 mod scalars;
+mod search;
 pub mod server;
 mod socket;
 mod tail;

@@ -1,4 +1,5 @@
-//! Finds out who a client is. The core checks `Basic` as SASL PLAIN, and `Bearer` as OAUTHBEARER.
+//! Finds out who a client is. The core checks `Basic` as SASL PLAIN, and `Bearer` as OAUTHBEARER. The scheme
+//! `Console` stands for one of the two (`login_tokens.rs`).
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use tokio::time::{sleep_until, Instant};
 
 use super::brokers::Brokers;
 use super::error::ApiError;
+use super::login_tokens::{TokenId, Tokens};
 
 /// A check of a password takes milliseconds, so a success is remembered for this long.
 const REMEMBERED_FOR: Duration = Duration::from_secs(10);
@@ -32,6 +34,7 @@ pub struct Logins {
     brokers: Rc<Brokers>,
     hash: Hmac<Sha256>,
     recent: RefCell<BTreeMap<[u8; 32], Rc<OnceCell<Verdict>>>>,
+    tokens: RefCell<Tokens>,
 }
 
 /// What a client has shown, so that a long response can check it again.
@@ -40,10 +43,16 @@ pub struct Session {
     logins: Rc<Logins>,
     origin: Origin,
     sasl: Option<(Mechanism, Bytes)>,
+    /// The console's token that has stood for `sasl`.
+    token: Option<TokenId>,
 }
 
 fn unauthenticated(why: &str) -> ApiError {
     ApiError::new(ApiError::UNAUTHENTICATED, why)
+}
+
+fn login_ended() -> ApiError {
+    unauthenticated("the login has ended")
 }
 
 /// Turns the header `Authorization` into the message of a mechanism that the listener offers.
@@ -112,6 +121,7 @@ impl Logins {
             brokers,
             hash: Hmac::new_from_slice(key).expect("a key may have any length"),
             recent: RefCell::default(),
+            tokens: RefCell::default(),
         }
     }
 
@@ -187,21 +197,58 @@ impl Session {
         offered: &[Mechanism],
         authorization: Option<&str>,
     ) -> Result<Session, ApiError> {
-        let sasl = (!offered.is_empty()).then(|| sasl_message(offered, authorization));
+        let (token, sasl) = match authorization.and_then(|it| it.strip_prefix("Console ")) {
+            _ if offered.is_empty() => (None, None),
+            Some(token) => {
+                let opened = logins.tokens.borrow().open(origin.listener, token);
+                Some(opened.ok_or_else(login_ended)?).unzip()
+            }
+            None => (None, Some(sasl_message(offered, authorization)?)),
+        };
         Ok(Session {
             logins,
             origin,
-            sasl: sasl.transpose()?,
+            sasl,
+            token,
         })
     }
 
     /// Who the client is. It fails once the password has changed or the token has expired.
     pub async fn identity(&self) -> Result<Identity, ApiError> {
+        let is_valid = |id| self.logins.tokens.borrow().is_valid(Instant::now(), id);
+        if !self.token.as_ref().is_none_or(is_valid) {
+            return Err(login_ended());
+        }
         let mut identity = self.origin.identity.clone();
         if let Some(sasl) = &self.sasl {
-            (identity.principal, _) = self.logins.check(&self.origin, sasl).await?;
+            let verdict = self.logins.check(&self.origin, sasl).await;
+            if verdict
+                .as_ref()
+                .is_err_and(|it| it.code == ApiError::UNAUTHENTICATED)
+            {
+                self.revoke_token();
+            }
+            (identity.principal, _) = verdict?;
         }
         Ok(identity)
+    }
+
+    /// Returns a token that stands for this login. A token gets no further one, or it would never expire.
+    pub fn issue_token(&self, principal: Principal) -> Result<String, ApiError> {
+        let (Some(sasl), None) = (&self.sasl, self.token) else {
+            return Err(ApiError::invalid(
+                "only a login with Basic or Bearer gets a token",
+            ));
+        };
+        let mut tokens = self.logins.tokens.borrow_mut();
+        let token = tokens.issue(Instant::now(), self.origin.listener, principal, sasl);
+        token.map_err(|it| ApiError::unavailable(it.to_string()))
+    }
+
+    pub fn revoke_token(&self) {
+        if let Some(id) = &self.token {
+            self.logins.tokens.borrow_mut().revoke(id);
+        }
     }
 
     /// Waits until [`Session::identity`] must be checked again.

@@ -1,6 +1,9 @@
 //! Encodes fetched records as JSON, up to the limits of one response.
 
+use std::sync::Arc;
+
 use base64::prelude::{Engine, BASE64_STANDARD};
+use seedlog_client::filter::Filter;
 use seedlog_net::records::Borrowed;
 use serde_json::value::RawValue;
 
@@ -37,6 +40,15 @@ pub struct Page {
     /// The bytes of keys and values, and the records, that may still be added.
     bytes_left: usize,
     records_left: usize,
+    /// The page skips the records that do not match it.
+    pub filter: Option<Arc<Filter>>,
+}
+
+/// One record as a JSON object on one line.
+pub fn encode(format: Format, topic: &str, index: i32, record: &Borrowed) -> Vec<u8> {
+    let mut page = Page::new(format, Framing::Array, 0, 0);
+    page.put_record(topic, index, record);
+    page.out
 }
 
 impl Page {
@@ -47,6 +59,7 @@ impl Page {
             framing,
             bytes_left: max_bytes,
             records_left: max_records.max(1),
+            filter: None,
         }
     }
 
@@ -54,6 +67,7 @@ impl Page {
     pub fn take(&mut self) -> Page {
         Page {
             out: std::mem::take(&mut self.out),
+            filter: self.filter.clone(),
             ..*self
         }
     }
@@ -124,6 +138,9 @@ impl Page {
 
     /// Adds a record. Returns false if it does not fit.
     pub fn add(&mut self, topic: &str, index: i32, record: &Borrowed) -> bool {
+        if self.filter.as_ref().is_some_and(|it| !it.matches(record)) {
+            return true;
+        }
         let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
         if self.is_full() || (!self.is_empty() && size > self.bytes_left) {
             self.bytes_left = 0;
@@ -132,11 +149,17 @@ impl Page {
         (self.bytes_left, self.records_left) =
             (self.bytes_left.saturating_sub(size), self.records_left - 1);
         self.put(match (self.framing, self.is_empty()) {
-            (Framing::Array, true) => "[{\"topic\":",
-            (Framing::Array, false) => ",{\"topic\":",
-            (Framing::Events, true) => "data: {\"topic\":",
-            (Framing::Events, false) => "\n\ndata: {\"topic\":",
+            (Framing::Array, true) => "[",
+            (Framing::Array, false) => ",",
+            (Framing::Events, true) => "data: ",
+            (Framing::Events, false) => "\n\ndata: ",
         });
+        self.put_record(topic, index, record);
+        true
+    }
+
+    fn put_record(&mut self, topic: &str, index: i32, record: &Borrowed) {
+        self.put("{\"topic\":");
         self.put_string(topic);
         let numbers = [
             (",\"partition\":", index.into()),
@@ -167,7 +190,6 @@ impl Page {
         } else {
             "}]}"
         });
-        true
     }
 
     /// The whole array, or the events. The last event is left open, for its id.

@@ -2,6 +2,7 @@
 
 use seedlog_net::consumer::{EARLIEST, LATEST};
 
+const GET: &[&str] = &["GET", "HEAD"];
 const POST: &[&str] = &["POST"];
 const GET_POST: &[&str] = &["GET", "HEAD", "POST"];
 
@@ -10,7 +11,10 @@ const GET_POST: &[&str] = &["GET", "HEAD", "POST"];
 pub enum Route<'a> {
     Root,
     OpenApi,
+    Health,
     ConsoleFile,
+    /// The token that keeps a login across a reload.
+    ConsoleToken,
     /// The segments below `/ui/api/`.
     ConsoleApi(&'a [&'a str]),
     Brokers,
@@ -20,6 +24,8 @@ pub enum Route<'a> {
     Topics,
     Topic(&'a str),
     Events(&'a str),
+    TopicRecords(&'a str),
+    Search(&'a str),
     Partitions(&'a str),
     Partition(PartitionPath<'a>),
     PartitionOffsets(PartitionPath<'a>),
@@ -29,8 +35,33 @@ pub enum Route<'a> {
         topic: &'a str,
         is_batch: bool,
     },
+    Admin {
+        cluster: &'a str,
+        resource: Admin<'a>,
+    },
     Group(&'a str),
     Instance(InstancePath<'a>),
+}
+
+/// A resource of `admin/`. A text is a topic's name.
+#[derive(Clone, Copy)]
+pub enum Admin<'a> {
+    Topics,
+    Topic(&'a str),
+    TopicConfigs(&'a str),
+    AlterTopicConfigs(&'a str),
+    DeleteRecords(&'a str),
+    ResetOffsets,
+    DeleteGroup,
+    AbortTransaction,
+    Users,
+    AlterUser,
+    DeleteUser,
+    Quotas,
+    AlterQuotas,
+    Acls,
+    CreateAcls,
+    CheckAcls,
 }
 
 /// The index is still text, because a bad one is reported only after the login.
@@ -60,12 +91,48 @@ pub enum Resource {
     PositionsAt(i64),
 }
 
+impl<'a> Admin<'a> {
+    fn parse(path: &[&'a str]) -> Option<Admin<'a>> {
+        Some(match *path {
+            ["topics"] => Admin::Topics,
+            ["topics", topic] => Admin::Topic(topic),
+            ["topics", topic, "configs"] => Admin::TopicConfigs(topic),
+            ["topics", topic, "configs:alter"] => Admin::AlterTopicConfigs(topic),
+            ["topics", topic, "records:delete"] => Admin::DeleteRecords(topic),
+            ["consumer-groups:reset"] => Admin::ResetOffsets,
+            ["consumer-groups:delete"] => Admin::DeleteGroup,
+            ["transactions:abort"] => Admin::AbortTransaction,
+            ["users"] => Admin::Users,
+            ["users:alter"] => Admin::AlterUser,
+            ["users:delete"] => Admin::DeleteUser,
+            ["quotas"] => Admin::Quotas,
+            ["quotas:alter"] => Admin::AlterQuotas,
+            ["acls"] => Admin::Acls,
+            ["acls:batch"] => Admin::CreateAcls,
+            ["acls:check"] => Admin::CheckAcls,
+            _ => return None,
+        })
+    }
+
+    fn methods(self) -> &'static [&'static str] {
+        match self {
+            Admin::Topics => GET_POST,
+            Admin::Topic(_) => &["GET", "HEAD", "PATCH", "DELETE"],
+            Admin::Acls => &["GET", "HEAD", "POST", "DELETE"],
+            Admin::TopicConfigs(_) | Admin::Users | Admin::Quotas | Admin::CheckAcls => GET,
+            _ => POST,
+        }
+    }
+}
+
 impl<'a> Route<'a> {
     /// Parses the decoded segments of a path. Returns `None` if there is no such route.
     pub fn parse(path: &'a [&'a str], has_console: bool) -> Option<Route<'a>> {
         Some(match *path {
             [] => Route::Root,
             ["openapi.json"] => Route::OpenApi,
+            ["health"] => Route::Health,
+            ["ui", "api", "token"] if has_console => Route::ConsoleToken,
             ["ui", "api", ref rest @ ..] if has_console => Route::ConsoleApi(rest),
             ["ui", ..] if has_console => Route::ConsoleFile,
             ["brokers"] => Route::Brokers,
@@ -79,9 +146,15 @@ impl<'a> Route<'a> {
                     is_batch: last != "records",
                 }
             }
+            ["v3", "clusters", cluster, ref rest @ ..] => {
+                let resource = Admin::parse(rest)?;
+                Route::Admin { cluster, resource }
+            }
             ["topics"] => Route::Topics,
             ["topics", topic] => Route::Topic(topic),
             ["topics", topic, "events"] => Route::Events(topic),
+            ["topics", topic, "records"] => Route::TopicRecords(topic),
+            ["topics", topic, "records:search"] => Route::Search(topic),
             ["topics", topic, "partitions"] => Route::Partitions(topic),
             ["topics", topic, "partitions", index, ref rest @ ..] => match rest {
                 [] => Route::Partition(PartitionPath { topic, index }),
@@ -115,7 +188,9 @@ impl<'a> Route<'a> {
     pub fn methods(self) -> &'static [&'static str] {
         match self {
             Route::Root | Route::Topic(_) | Route::Partition(_) => GET_POST,
-            Route::Producers | Route::RecordsV3 { .. } | Route::Group(_) => POST,
+            Route::Producers | Route::RecordsV3 { .. } | Route::Group(_) | Route::Search(_) => POST,
+            Route::ConsoleToken => &["POST", "DELETE"],
+            Route::Admin { resource, .. } => resource.methods(),
             Route::Instance(it) => match it.resource {
                 Resource::Instance => &["DELETE"],
                 Resource::Subscription => &["GET", "HEAD", "POST", "DELETE"],
@@ -124,7 +199,7 @@ impl<'a> Route<'a> {
                 Resource::Records => &["GET"],
                 Resource::Positions | Resource::PositionsAt(_) => POST,
             },
-            _ => &["GET", "HEAD"],
+            _ => GET,
         }
     }
 }

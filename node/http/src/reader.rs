@@ -1,4 +1,4 @@
-//! Reads committed records from the leaders of some partitions, and waits for more.
+//! Reads records from the leaders of some partitions, and waits for more.
 //!
 //! A Fetch that returns records never waits, so few are under way and their memory is bounded. A reader that has caught
 //! up waits with a Fetch whose response leaves the records out. It also reads again after a change of the metadata,
@@ -16,8 +16,10 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::QuotaKind;
 use seedlog_core::work::plain;
-use seedlog_net::consumer::Isolation::ReadCommitted;
-use seedlog_net::consumer::{self, topic_ref, Offsets, ReadError, ReadLimits, TopicPartition};
+use seedlog_net::consumer::{
+    self, topic_ref, Isolation, Offsets, ReadError, ReadLimits, TopicPartition,
+};
+use seedlog_net::records::Borrowed;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, sleep_until, Instant};
@@ -86,7 +88,13 @@ fn rotate<T>(items: &mut [T], turn: usize) {
     items.rotate_left(turn % items.len().max(1));
 }
 
-fn fetch_request(share: Share, max_bytes: i32, max_wait: Duration, turn: usize) -> Request {
+fn fetch_request(
+    share: Share,
+    isolation: Isolation,
+    max_bytes: i32,
+    max_wait: Duration,
+    turn: usize,
+) -> Request {
     let mut topics = Vec::new();
     for (name, mut positions) in share {
         rotate(&mut positions, scramble(turn));
@@ -100,7 +108,7 @@ fn fetch_request(share: Share, max_bytes: i32, max_wait: Duration, turn: usize) 
     let max_wait_ms = max_wait.as_millis() as i32;
     Request::Fetch(consumer::fetch_request(
         topics,
-        ReadCommitted,
+        isolation,
         max_wait_ms,
         max_bytes,
     ))
@@ -139,9 +147,20 @@ fn add_records(
     position: &mut i64,
     page: &mut Page,
 ) -> Result<(), ApiError> {
-    let read = consumer::read_partition(fetched, position, READ_LIMITS, |record, _| {
+    read_records(partition, fetched, position, |record| {
         page.add(&partition.topic, partition.index, &record)
-    });
+    })
+}
+
+/// Passes the records from `position` on to `deliver` until it refuses one, and moves the position past the others.
+pub fn read_records(
+    partition: &TopicPartition,
+    fetched: &PartitionFetched,
+    position: &mut i64,
+    mut deliver: impl FnMut(Borrowed) -> bool,
+) -> Result<(), ApiError> {
+    let read =
+        consumer::read_partition(fetched, position, READ_LIMITS, |record, _| deliver(record));
     read.map_err(|error| {
         let why = match error {
             ReadError::Malformed(why) => why,
@@ -209,7 +228,13 @@ impl Reader {
             };
             let (index, _) = of_topic[0];
             let first = TopicPartition::new(topic, index);
-            let request = fetch_request(share, page.room(), Duration::ZERO, scramble(turn));
+            let request = fetch_request(
+                share,
+                client.isolation,
+                page.room(),
+                Duration::ZERO,
+                scramble(turn),
+            );
             let sent = (client.brokers).call_leader(&first.topic, index, &client.identity, request);
             let response = match sent.await {
                 Ok(response) => response!(Fetch, response),
@@ -252,8 +277,8 @@ impl Reader {
             timeout = most + BACKOFF;
             let waits = self.waits.clone();
             let brokers = client.brokers.clone();
+            let request = fetch_request(share.clone(), client.isolation, 1, most, 0);
             spawn_local(async move {
-                let request = fetch_request(share.clone(), 1, most, 0);
                 let response = brokers.wait_for_records(leader, request).await;
                 if !response.is_ok_and(|it| first_error(&it) == ErrorCode::None) {
                     sleep(BACKOFF).await;

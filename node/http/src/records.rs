@@ -34,7 +34,9 @@ pub fn page(call: &Call, format: Format) -> Result<Page, ApiError> {
     Ok(Page::new(format, Framing::Array, max_bytes, max_records))
 }
 
-pub async fn read(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
+pub async fn read(mut call: Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
+    call.client.isolation = call.isolation()?;
+    let call = &call;
     let (client, deadline, mut page) = (&call.client, deadline(call)?, page(call, call.format()?)?);
     let (offset, timestamp) = (call.number("offset")?, call.number("timestamp")?);
     client.partition(topic, index).await?;

@@ -31,7 +31,7 @@ use super::memory::Charge;
 use super::path::{PartitionPath, Route};
 use super::produce::{self, Producer};
 use super::reply::{self, Reply};
-use super::{guard, records, tail, topics};
+use super::{admin, guard, records, search, tail, topics};
 
 const OPENAPI: &str = include_str!("openapi.json");
 
@@ -215,28 +215,22 @@ impl Router {
         if !route.methods().contains(&head.method.as_str()) {
             return Ok(no_route(route.methods()));
         }
-        let without_login = match route {
-            Route::Root if !(options.has_console && opens_console(&head)) => {
-                self.brokers.check_running()?;
-                Some(reply::whole(StatusCode::OK, reply::JSON, "{}\n".into()))
-            }
-            Route::Root | Route::ConsoleFile => console::asset(head.uri.path()),
-            Route::OpenApi => Some(reply::whole(StatusCode::OK, reply::JSON, OPENAPI.into())),
-            _ => None,
-        };
-        if let Some(reply) = without_login {
+        if matches!(route, Route::Admin { .. }) && !head.method.is_safe() {
+            guard::check_admin(options, host, &head)?;
+        }
+        if let Some(reply) = self.serve_without_login(route, options, &head)? {
             return Ok(reply);
         }
         let base_url = base_url(listener, options, host);
         let served = match self.log_in(peer, &head).await {
             Ok((session, identity)) => {
-                let brokers = self.brokers.clone();
                 let call = Call {
-                    client: Client { brokers, identity },
+                    client: Client::new(self.brokers.clone(), identity),
                     limits: self.limits.clone(),
                     session,
                     base_url,
                     has_verbatim_keys: options.has_verbatim_keys,
+                    has_admin: options.has_admin,
                     head,
                     body,
                     charge: Charge::default(),
@@ -249,6 +243,36 @@ impl Router {
             Route::Events(_) => served.or_else(|error| Ok(tail::refusal(&error))),
             _ => served,
         }
+    }
+
+    fn serve_without_login(
+        &self,
+        route: Route,
+        options: &HttpOptions,
+        head: &Parts,
+    ) -> Result<Option<Reply>, ApiError> {
+        let json =
+            |text: &'static str| Some(reply::whole(StatusCode::OK, reply::JSON, text.into()));
+        Ok(match route {
+            Route::Root if !(options.has_console && opens_console(head)) => {
+                self.brokers.check_running()?;
+                json("{}\n")
+            }
+            Route::Health => {
+                self.brokers.check_running()?;
+                // A load balancer must keep a degraded broker, or an outage of all would also hide the console.
+                let status = &self.brokers.handle().status;
+                let is_degraded = status.outage.borrow().is_some() || status.is_disk_full();
+                json(if is_degraded {
+                    "{\"status\":\"degraded\"}\n"
+                } else {
+                    "{\"status\":\"ready\"}\n"
+                })
+            }
+            Route::Root | Route::ConsoleFile => console::asset(head.uri.path()),
+            Route::OpenApi => json(OPENAPI),
+            _ => None,
+        })
     }
 
     /// Authenticates a request, and checks that this broker can serve it.
@@ -297,6 +321,22 @@ impl Router {
                     Box::pin(produce::v3::produce(producer, call, topic)).await
                 }
             }
+            Route::Admin { cluster, resource } => {
+                topics::check_cluster(&call, cluster)?;
+                Box::pin(admin::route(call, resource)).await
+            }
+            Route::TopicRecords(topic) => Box::pin(search::stream(call, topic)).await,
+            Route::Search(topic) => Box::pin(search::page(call, topic)).await,
+            Route::ConsoleToken if is_post => {
+                let token = call
+                    .session
+                    .issue_token(call.client.identity.principal.clone())?;
+                call.json(&serde_json::json!({"token": token}))
+            }
+            Route::ConsoleToken => {
+                call.session.revoke_token();
+                Ok(reply::no_content())
+            }
             Route::Group(group) => Box::pin(self.consumers.create(call, group)).await,
             Route::Instance(it) => Box::pin(self.consumers.route(call, it)).await,
             Route::ConsoleApi(rest) => Box::pin(self.console.route(&call, rest)).await,
@@ -314,9 +354,9 @@ impl Router {
                 Box::pin(topics::offsets(&call, it.topic, partition_index(it)?)).await
             }
             Route::PartitionRecords(it) => {
-                Box::pin(records::read(&call, it.topic, partition_index(it)?)).await
+                Box::pin(records::read(call, it.topic, partition_index(it)?)).await
             }
-            Route::Root | Route::OpenApi | Route::ConsoleFile => Ok(no_route(&[])),
+            Route::Root | Route::OpenApi | Route::Health | Route::ConsoleFile => Ok(no_route(&[])),
         }
     }
 }

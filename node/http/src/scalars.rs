@@ -1,5 +1,7 @@
 //! Reads the integers and times of a body in the spellings that Confluent's REST Proxy takes.
 
+use std::fmt::Display;
+use std::str::FromStr;
 use std::time::UNIX_EPOCH;
 
 use serde::de::{Deserializer, Error};
@@ -27,6 +29,19 @@ impl<'a, T: TryFrom<i64>> Deserialize<'a> for Integer<T> {
         fitting
             .map(Integer)
             .ok_or_else(|| D::Error::custom(format!("expected an integer of {bits} bits")))
+    }
+}
+
+/// A string in the syntax of `T`, such as a filter.
+#[derive(Clone, Copy)]
+pub struct Parsed<T>(pub T);
+
+impl<'a, T: FromStr<Err: Display>> Deserialize<'a> for Parsed<T> {
+    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
+        String::deserialize(from)?
+            .parse()
+            .map(Parsed)
+            .map_err(D::Error::custom)
     }
 }
 

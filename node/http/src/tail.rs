@@ -3,13 +3,14 @@
 //! An event's id holds the topic's id and the next offset of each partition. The broker keeps nothing else, so a client
 //! can resume at any broker.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::StatusCode;
+use seedlog_client::filter::Filter;
 use seedlog_core::ids::Uuid;
 use seedlog_core::image::QuotaKind;
 use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
@@ -25,6 +26,7 @@ use super::login::Session;
 use super::page::{self, Framing, Page};
 use super::reader::Reader;
 use super::reply::{self, Reply};
+use super::topics::chosen;
 
 const PARTITIONS_MAX: usize = 64;
 /// A silent stream gets a comment after this time, so that proxies keep it open.
@@ -45,6 +47,7 @@ struct Tail {
     /// The client has named no partitions, so it also gets those that are added.
     has_all: bool,
     format: Format,
+    filter: Option<Arc<Filter>>,
     positions: Offsets,
 }
 
@@ -74,15 +77,6 @@ fn parse_id(text: &str) -> Option<(&str, Vec<(i32, i64)>)> {
     Some((topic_id, rest.split(',').map(pair).collect::<Option<_>>()?))
 }
 
-fn named_partitions(call: &Call) -> Result<Option<BTreeSet<i32>>, ApiError> {
-    const EXPECTED: &str = "numbers with commas between them";
-    let list = call.parameter::<String>("partitions", EXPECTED)?;
-    let indexes = list
-        .map(|it| it.split(',').map(str::parse).collect())
-        .transpose();
-    indexes.map_err(|_| ApiError::invalid(format!("partitions must be {EXPECTED}")))
-}
-
 fn start_time(call: &Call) -> Result<i64, ApiError> {
     match call.parameter::<String>("from", "")?.as_deref() {
         None | Some("end") => Ok(LATEST),
@@ -108,14 +102,12 @@ pub fn refusal(error: &ApiError) -> Reply {
     reply
 }
 
-pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
-    let (format, named, mut time) = (call.format()?, named_partitions(&call)?, start_time(&call)?);
+pub async fn open(mut call: Call, topic: &str) -> Result<Reply, ApiError> {
+    call.client.isolation = call.isolation()?;
+    let filter = call.parsed("filter")?.map(Arc::new);
+    let (format, named, mut time) = (call.format()?, call.partitions()?, start_time(&call)?);
     let metadata = call.client.topic(topic, false).await?;
-    let count = metadata.partitions.len() as i32;
-    let indexes = named.clone().unwrap_or_else(|| (0..count).collect());
-    if let Some(index) = indexes.iter().find(|it| !(0..count).contains(it)) {
-        return Err(ApiError::no_partition(topic, *index));
-    }
+    let indexes = chosen(&metadata, named.clone())?;
     if indexes.len() > PARTITIONS_MAX {
         return Err(too_many());
     }
@@ -150,6 +142,7 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
         topic_id: metadata.id,
         has_all: named.is_none(),
         format,
+        filter,
     };
     // The first read comes before the status, so that a client without the right to read gets 403.
     let opening = format!("{RETRY_LINE}{}", tail.id_line());
@@ -225,6 +218,7 @@ impl Tail {
 
     async fn read_events(&mut self, before: &Offsets) -> Result<Option<Bytes>, ApiError> {
         let mut page = Page::new(self.format, Framing::Events, page::BYTES, usize::MAX);
+        page.filter = self.filter.clone();
         let obstacles = self
             .reader
             .read(&self.client, &mut self.positions, &mut page)

@@ -1,9 +1,9 @@
 //! The routes that describe the cluster, its topics and their partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::response;
-use seedlog_client::topics::{topic_configs_request, EARLIEST, LATEST};
+use seedlog_client::topics::{configs_request, EARLIEST, LATEST};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::metadata_request;
@@ -45,6 +45,18 @@ pub fn clusters(call: &Call, only: Option<&str>) -> Result<Reply, ApiError> {
     }
 }
 
+/// The named partitions of a topic, which must exist, or else all.
+pub fn chosen(
+    topic: &TopicMetadata,
+    named: Option<BTreeSet<i32>>,
+) -> Result<BTreeSet<i32>, ApiError> {
+    let all = 0..topic.partitions.len() as i32;
+    match named.iter().flatten().find(|it| !all.contains(it)) {
+        Some(index) => Err(ApiError::no_partition(topic.name(), *index)),
+        None => Ok(named.unwrap_or_else(|| all.collect())),
+    }
+}
+
 pub async fn names(call: &Call) -> Result<Reply, ApiError> {
     let mut request = metadata_request(None);
     request.topics = None;
@@ -67,7 +79,7 @@ async fn partitions_json(call: &Call, topic: &str) -> Result<Value, ApiError> {
 
 /// A topic's configs. A client that may only describe the topic gets none.
 pub async fn configs(call: &Call, topic: &str) -> Result<Vec<DescribedConfig>, ApiError> {
-    let request = Request::DescribeConfigs(topic_configs_request(topic));
+    let request = Request::DescribeConfigs(configs_request(RESOURCE_TOPIC, topic));
     let mut results = response!(DescribeConfigs, call.client.call(request).await?).results;
     let result = results
         .pop()

@@ -16,6 +16,7 @@ use seedlog_base::config::listeners::Listener;
 use seedlog_base::logging::rate_limit::RateLimited;
 use seedlog_core::config::{ClientListener, Settings};
 use seedlog_handle::admission::{Admission, Admitted};
+use seedlog_handle::connections::Connections;
 use seedlog_handle::permit::{ConnectionCounts, ConnectionPermit};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tracing::Level;
@@ -120,6 +121,15 @@ impl Acceptor {
             has_warned: false,
             warnings: RateLimited::every(WARN_INTERVAL),
         })
+    }
+
+    /// A view of the open connections, for other threads.
+    pub fn connections(&self) -> Connections {
+        Connections {
+            listeners: self.listeners.iter().map(|it| it.name.clone()).collect(),
+            counts: self.count.clone(),
+            admission: self.admission.clone(),
+        }
     }
 
     /// Starts listening, with a limit of `max_connections` open connections.

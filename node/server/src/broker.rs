@@ -146,6 +146,7 @@ fn start_monitoring(
             .unwrap_or_default(),
         started_at: UNIX_EPOCH.elapsed().unwrap_or_default(),
         is_scraped: options.metrics.is_some(),
+        connections: Some(acceptor.connections()),
         ..Status::default()
     }));
     if let Some(address) = options.metrics {

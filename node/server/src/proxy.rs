@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 
 use seedlog_core::api::{Request, Response, SaslAuthenticateRequest, SaslHandshakeRequest};
@@ -19,7 +20,7 @@ use seedlog_core::principal::Principal;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::Now;
 use seedlog_handle::event::HttpLogin;
-use seedlog_handle::Handle;
+use seedlog_handle::{connections, Handle};
 use seedlog_net::server::Connection;
 use tokio::sync::oneshot;
 
@@ -43,6 +44,7 @@ struct Running {
     sender: Address,
     token: u64,
     omits_records: bool,
+    wants_connections: bool,
 }
 
 /// The proxied requests and logins of one shard.
@@ -145,6 +147,7 @@ impl Proxy {
         turn.reporter
             .request(turn.shard, turn.now.mono, (conn, call), &request, client);
         let id = client.0.to_string();
+        let wants_connections = connections::is_wanted_by(&request);
         for input in [
             Input::ClientId { conn, id },
             Input::Client {
@@ -161,6 +164,7 @@ impl Proxy {
             sender,
             token: proxied.token,
             omits_records: proxied.omits_records,
+            wants_connections,
         };
         self.running.insert(conn, running);
     }
@@ -226,6 +230,10 @@ impl Proxy {
         if let (Response::Fetch(it), true) = (&mut response, running.omits_records) {
             let partitions = it.topics.iter_mut().flat_map(|it| &mut it.partitions);
             partitions.for_each(|it| it.records.clear());
+        }
+        let status = &self.handle.status;
+        if let (Some(connections), true) = (&status.connections, running.wants_connections) {
+            connections.fill_in(&mut response, status.sockets.load(Relaxed));
         }
         running.codec.reply(call, response);
         let (token, frame) = (running.token, running.codec.take_output());

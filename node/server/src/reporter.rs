@@ -86,7 +86,7 @@ impl Reporter {
         if let Some(counters) = &mut self.counters {
             counters.requests.begin(call, request, image, now);
         }
-        if let Some(action) = admin::action(request, image) {
+        if let Some(action) = admin::action(request, client.0, image) {
             let principal = shard.identity(call.0).map(|it| it.principal.clone());
             self.admin
                 .begin(call, request.api().name, action, client, principal);

@@ -145,6 +145,11 @@ fn commands_take_the_habits_of_other_tools() {
 }
 
 #[test]
+fn commands_take_patterns_filters_and_profiles() {
+    session("daily", piped);
+}
+
+#[test]
 fn a_terminal_gets_headings_and_no_control_characters() {
     assert!(!session("terminal", on_terminal).contains(['\x1b', '\x07']));
 }

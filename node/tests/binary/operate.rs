@@ -272,7 +272,7 @@ fn an_unclean_election_reports_the_loss_and_replaces_the_longer_log() {
     produce(&three, 10..20);
     stop(&mut one, "-KILL");
     let two = ready(racked(&data, 7800, 2));
-    wait_for_output(&three, "cluster status --why t", "start one of 1");
+    wait_for_output(&three, "cluster status --why t", "start broker 1");
     assert!(client_refused(&three, &words("cluster elect t"))
         .contains("PREFERRED_LEADER_NOT_AVAILABLE"));
     run(&three, "cluster elect t/0 --unclean");

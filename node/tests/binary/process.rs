@@ -78,6 +78,8 @@ pub fn captured() -> Stdio {
 pub fn seedlog() -> Command {
     let mut command = Command::new(SEEDLOG);
     command.stderr(captured());
+    // The developer may have a default profile.
+    command.env("XDG_CONFIG_HOME", "/dev/null");
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("SEEDLOG_") || text.starts_with("KAFKA_") || text == "NOTIFY_SOCKET" {

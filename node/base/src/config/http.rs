@@ -7,6 +7,8 @@ use std::net::Ipv6Addr;
 pub struct HttpOptions {
     /// Whether it serves the console.
     pub has_console: bool,
+    /// Whether it serves the routes that change topics, groups, transactions, users, ACLs and quotas.
+    pub has_admin: bool,
     /// The origins whose pages may call it, in lower case, or `*`.
     pub origins: Vec<String>,
     /// Further names under which clients may reach it, in lower case.
@@ -52,6 +54,7 @@ impl HttpOptions {
             ("http", "") => {}
             ("verbatim-keys", "") => self.has_verbatim_keys = true,
             ("console", "") => self.has_console = true,
+            ("admin", "") => self.has_admin = true,
             ("origins", _) if list.iter().all(|it| it == "*" || is_origin(it)) => self.origins.extend(list),
             ("origins", _) => {
                 return Err("origins takes origins such as https://app.example.com, joined by +; leave out any \

@@ -15,7 +15,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
 const OPTIONS: &str =
-    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
+    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, admin, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -217,7 +217,7 @@ impl Listener {
             listener.set(option)?;
         }
         if listener.http.is_some() && !is_http {
-            return Err("console, origins, hosts, verbatim-keys and a scheme in advertise need the option http".into());
+            return Err("console, admin, origins, hosts, verbatim-keys and a scheme in advertise need the option http".into());
         }
         let is_insecure = options.split('&').any(|it| it == "insecure");
         listener.check_http()?;
@@ -388,6 +388,7 @@ mod tests {
             ("a://h:1,b://h:2", "host name"),
             ("a://h:1?tls=false", "options are"),
             ("a://h:1?console", "need the option http"),
+            ("a://h:1?admin", "need the option http"),
             ("https://h:1", "implies TLS"),
             ("a://h:1?advertise=https://x", "need the option http"),
             ("http://h:1?advertise=https://x/path", "host name"),

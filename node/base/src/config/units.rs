@@ -18,7 +18,7 @@ pub fn name_and_value(config: &str) -> Result<(&str, String), NotNameValue> {
 
 /// Converts the value to bytes or milliseconds, if its unit fits the name. Any other value is returned unchanged, for
 /// the config's own parser to judge.
-fn plain(name: &str, value: &str) -> String {
+pub fn plain(name: &str, value: &str) -> String {
     let number = if !value.ends_with(|it: char| it.is_ascii_alphabetic()) {
         None
     } else if name.ends_with(".ms") {

@@ -22,6 +22,9 @@ const DONE_MAX: u32 = 1_000;
 const FAILED_MAX: u32 = 100;
 const INTERVAL: Duration = Duration::from_secs(10);
 
+/// The client id of the HTTP API's admin requests.
+pub const HTTP_ADMIN_CLIENT_ID: &str = "seedlog-http-admin";
+
 /// What a request asks for.
 #[derive(Debug)]
 pub enum Action {
@@ -279,8 +282,29 @@ fn security_change(request: &Request) -> Option<String> {
     })
 }
 
+/// Describes a reset of offsets or the abort of a transaction. Consumers and producers send the same requests all the time,
+/// so only the client id tells them apart.
+fn http_admin_change(request: &Request) -> Option<String> {
+    Some(match request {
+        Request::OffsetCommit(it) => {
+            let verb = format!("reset the offsets of group {} in", shortened(&it.group_id));
+            of_each(&verb, &it.topics, |topic| {
+                let each =
+                    (topic.partitions.iter()).map(|it| format!("{} to {}", it.index, it.offset));
+                let partitions = listed(each, topic.partitions.len());
+                format!("{} (partition {partitions})", shortened(&topic.topic.name))
+            })
+        }
+        Request::InitProducerId(it) => {
+            let id = shortened(it.transactional_id.as_ref()?);
+            format!("abort the transaction of {id}")
+        }
+        _ => return None,
+    })
+}
+
 /// What this request would change, if anything.
-pub fn action(request: &Request, image: &Image) -> Option<Action> {
+pub fn action(request: &Request, client_id: &str, image: &Image) -> Option<Action> {
     match request {
         Request::Produce(_) | Request::Fetch(_) => None,
         Request::Metadata(it) if it.allow_auto_topic_creation => {
@@ -294,6 +318,9 @@ pub fn action(request: &Request, image: &Image) -> Option<Action> {
                 data_change(request, image, values)
                     .or_else(|| cluster_change(request))
                     .or_else(|| security_change(request))
+                    .or_else(|| {
+                        (client_id == HTTP_ADMIN_CLIENT_ID).then(|| http_admin_change(request))?
+                    })
             };
             Some(Action::Change {
                 done: text(Values::Shown)?,
@@ -432,7 +459,7 @@ mod tests {
             ..Default::default()
         };
         let Some(Action::Change { failed: text, .. }) =
-            action(&Request::CreateTopics(request.clone()), &Image::NONE)
+            action(&Request::CreateTopics(request.clone()), "", &Image::NONE)
         else {
             panic!("no change");
         };
@@ -445,7 +472,7 @@ mod tests {
             "{text}"
         );
         request.validate_only = true;
-        assert!(action(&Request::CreateTopics(request), &Image::NONE).is_none());
+        assert!(action(&Request::CreateTopics(request), "", &Image::NONE).is_none());
     }
 
     #[test]

@@ -2,43 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use seedlog_core::api::{AclBinding, AclPatternType, AclResourceType, DescribedUser};
-use seedlog_core::metadata::decide_name;
+use seedlog_client::access::{check_principal, check_topic_pattern, is_wildcard};
+use seedlog_core::api::{AclBinding, DescribedUser};
 
 /// Refuses a name that no principal or topic can have.
 pub fn check(acl: &AclBinding) -> Result<(), String> {
-    let AclBinding {
-        principal,
-        resource_name: name,
-        ..
-    } = acl;
-    match principal.split_once(':') {
-        Some(("User", _)) => {}
-        Some((kind, user)) if kind.eq_ignore_ascii_case("user") => {
-            return Err(format!("no client can be '{principal}'; write User:{user}"))
-        }
-        _ => {
-            return Err(format!(
-                "no client can be '{principal}'; a user of that name is User:{principal}"
-            ))
-        }
-    }
-    let is_start_of_name = is_prefixed(acl) && [".", ".."].contains(&&name[..]);
-    if acl.resource_type != AclResourceType::Topic.code() || is_wildcard(acl) || is_start_of_name {
-        return Ok(());
-    }
-    decide_name(name).map_err(|why| match misspelling(name) {
+    check_principal(&acl.principal)?;
+    check_topic_pattern(acl).map_err(|why| match misspelling(&acl.resource_name) {
         Some(advice) => format!("{why}; {advice}"),
         None => why,
     })
-}
-
-fn is_prefixed(acl: &AclBinding) -> bool {
-    acl.pattern_type == AclPatternType::Prefixed.code()
-}
-
-fn is_wildcard(acl: &AclBinding) -> bool {
-    acl.resource_name == "*" && !is_prefixed(acl)
 }
 
 const ONE_NAME: &str = "a comma does not separate names, so repeat the flag for each";

@@ -1,6 +1,8 @@
-//! Parses `sasl.jaas.config`: a login module, a control flag, options, and a semicolon.
+//! Parses and writes `sasl.jaas.config`: a login module, a control flag, options, and a semicolon.
 
 use std::collections::BTreeMap;
+
+use seedlog_core::sasl::Mechanism;
 
 const FORM: &str =
     "sasl.jaas.config must have the form MODULE required username=\"NAME\" password=\"PASSWORD\";";
@@ -53,4 +55,14 @@ pub fn options(text: &str) -> Result<BTreeMap<String, String>, &'static str> {
         _ => Err(FORM),
     };
     options.chunks(3).map(option).collect()
+}
+
+/// The value for a login with a password.
+pub fn config(mechanism: Mechanism, user: &str, password: &str) -> String {
+    let module = match mechanism {
+        Mechanism::Plain => "plain.PlainLoginModule",
+        _ => "scram.ScramLoginModule",
+    };
+    let [user, password] = [user, password].map(|it| it.replace('\\', "\\\\").replace('"', "\\\""));
+    format!("org.apache.kafka.common.security.{module} required username=\"{user}\" password=\"{password}\";")
 }

@@ -12,6 +12,7 @@ mod kafka_listeners;
 mod kafka_security;
 mod kafka_unsafe;
 mod paths;
+pub mod profiles;
 pub mod properties;
 mod source;
 mod toml_file;
@@ -30,11 +31,14 @@ use seedlog_core::secret::Secret;
 
 use error::{ArgumentError, PathError};
 pub use kafka_security::TLS_PASSWORDS;
+use profiles::Profiles;
 use source::{flag, flags, Entry, Key, ListenerRule, Source, CONFIG};
+pub use variables::environment;
 use variables::Environment;
 
 /// Flags of subcommands that may also stand before them. Each takes a value.
-const ANYWHERE: [&str; 6] = [
+const ANYWHERE: [&str; 7] = [
+    "--profile",
     "--command-config",
     "-b",
     "--bootstrap",
@@ -106,7 +110,7 @@ impl Arguments {
             .iter()
             .any(|it| it == "-h" || it == "--help");
         if !wants_help {
-            let completed = arguments.complete(&built, command, &variables::environment());
+            let completed = arguments.complete(&built, command, &environment());
             completed.unwrap_or_else(|error| refuse(&error.to_string()));
         }
         match cli().try_get_matches_from(arguments.commands.iter().chain(&arguments.words)) {
@@ -177,8 +181,8 @@ impl Arguments {
         command: &Command,
         environment: &Environment,
     ) -> Result<(), ArgumentError> {
-        if flag(command, "bootstrap").is_some() && !command.has_subcommands() {
-            return self.add(command, variables::for_client(environment)?);
+        if flag(command, "profile").is_some() && !command.has_subcommands() {
+            return self.complete_client(command, environment);
         }
         if self.commands.len() != 2 || !["start", "dev", "format"].contains(&command.get_name()) {
             return Ok(());
@@ -199,6 +203,53 @@ impl Arguments {
         }
         self.origins.retain(|key, _| !typed.contains_key(key));
         self.expand_paths(command, environment)
+    }
+
+    /// Adds the address and the login of a profile, or else those of the variables.
+    ///
+    /// Only a typed `--profile` combines with another address, so that no saved password reaches a cluster by accident.
+    fn complete_client(
+        &mut self,
+        command: &Command,
+        environment: &Environment,
+    ) -> Result<(), ArgumentError> {
+        let variables = variables::for_client(environment)?;
+        let profiles = Profiles::of_user(environment);
+        // `cluster health --metrics` names its broker too.
+        let naming = ["bootstrap", "command-config", "metrics"];
+        let is_named = naming
+            .iter()
+            .any(|long| flag(command, long).is_some_and(|it| self.has(it)));
+        let name = match (
+            self.values("profile").pop(),
+            variables::profile(environment)?,
+        ) {
+            (Some((_, typed)), _) => Some(typed),
+            _ if is_named => None,
+            (None, Some(name)) => match variables.entries.first() {
+                Some(other) => {
+                    return Err(ArgumentError::invalid(
+                        &other.origin,
+                        "SEEDLOG_PROFILE is set too; unset one of them",
+                    ))
+                }
+                None => Some(name.into()),
+            },
+            (None, None) if !variables.entries.is_empty() => None,
+            (None, None) => profiles.as_ref().map_or(Ok(None), Profiles::default_name)?,
+        };
+        let Some(name) = name else {
+            return self.add(command, variables);
+        };
+        let homeless = || {
+            ArgumentError::invalid(
+                format!("profile {name}"),
+                "profiles need HOME or XDG_CONFIG_HOME",
+            )
+        };
+        let mut source = profiles.ok_or_else(homeless)?.source(&name)?;
+        source.push(Key::Flag("profile".into()), name, "the default profile");
+        self.add(command, source)
     }
 
     /// Finds each occurrence of a flag. Returns the range of its words, and its value.

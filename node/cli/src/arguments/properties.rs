@@ -1,4 +1,4 @@
-//! Parses Java properties files, following the documentation of `java.util.Properties::load`.
+//! Parses and writes Java properties files, following the documentation of `java.util.Properties::load`.
 
 use super::error::BadEscape;
 
@@ -41,6 +41,20 @@ pub fn parse(text: &str) -> Result<Vec<Property>, BadEscape> {
         found.push(Property { line, key, value });
     }
     Ok(found)
+}
+
+/// The line that sets a key. It is ASCII, because Java reads these files as Latin-1.
+pub fn line(key: &str, value: &str) -> String {
+    let escaped = |text: &str, special: &str| {
+        String::from_iter(text.encode_utf16().map(
+            |unit| match u8::try_from(unit).map(char::from) {
+                Ok(plain @ ' '..='~') if special.contains(plain) => format!("\\{plain}"),
+                Ok(plain @ ' '..='~') => plain.to_string(),
+                _ => format!("\\u{unit:04x}"),
+            },
+        ))
+    };
+    format!("{}={}\n", escaped(key, "\\ =:#!"), escaped(value, "\\"))
 }
 
 fn key_length(line: &str) -> usize {

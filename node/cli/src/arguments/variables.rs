@@ -12,8 +12,13 @@ use super::error::ArgumentError;
 use super::source::{flags, settings, Key, Source, CONFIG};
 
 const PREFIX: &str = "SEEDLOG_";
-/// The variables of `-b`. The last one that is set counts.
-const BOOTSTRAP: [&str; 2] = ["SEEDLOG_BOOTSTRAP_SERVER", "SEEDLOG_BOOTSTRAP"];
+/// The variables of clients, each with its flag. The last one that is set for a flag counts.
+const OF_CLIENT: [(&str, &str); 3] = [
+    ("SEEDLOG_BOOTSTRAP_SERVER", "bootstrap"),
+    ("SEEDLOG_BOOTSTRAP", "bootstrap"),
+    ("SEEDLOG_COMMAND_CONFIG", "command-config"),
+];
+const PROFILE: &str = "SEEDLOG_PROFILE";
 
 /// Variables by name.
 pub type Environment = BTreeMap<String, OsString>;
@@ -41,12 +46,20 @@ pub fn config_file(environment: &Environment) -> Result<Option<&str>, ArgumentEr
     found.map(|(name, value)| text(name, value)).transpose()
 }
 
-/// Reads the variable for `-b`.
+/// The profile that `SEEDLOG_PROFILE` names.
+pub fn profile(environment: &Environment) -> Result<Option<&str>, ArgumentError> {
+    environment
+        .get(PROFILE)
+        .map(|it| text(PROFILE, it))
+        .transpose()
+}
+
+/// Reads the variables for `-b` and `--command-config`.
 pub fn for_client(environment: &Environment) -> Result<Source, ArgumentError> {
     let mut source = Source::default();
-    for name in BOOTSTRAP {
+    for (name, flag) in OF_CLIENT {
         if let Some(value) = environment.get(name) {
-            source.push(Key::Flag("bootstrap".into()), text(name, value)?, name);
+            source.push(Key::Flag(flag.into()), text(name, value)?, name);
         }
     }
     Ok(source)
@@ -70,8 +83,8 @@ pub fn for_broker(
                 name.clone()
             });
         }
-        if !name.starts_with(PREFIX) || BOOTSTRAP.contains(&&name[..]) || *name == variable(CONFIG)
-        {
+        let is_of_client = name == PROFILE || OF_CLIENT.iter().any(|(it, _)| it == name);
+        if !name.starts_with(PREFIX) || is_of_client || *name == variable(CONFIG) {
             continue;
         }
         // Kubernetes sets NAME_PORT=tcp://... for each service, which may be called seedlog or seedlog-metrics.

@@ -1,5 +1,6 @@
-//! `seedlog cluster`: shows the cluster's state, changes its voters and feature level, and moves partitions.
+//! `seedlog cluster`: shows the cluster's state, changes its configs, voters and feature level, and moves partitions.
 
+mod config;
 mod decommission;
 mod findings;
 mod health;
@@ -47,6 +48,9 @@ enum Command {
     Health(health::Health),
     /// List voters and observers, with their metadata lag.
     Members,
+    /// Show and change the configs of the cluster's brokers.
+    #[command(subcommand)]
+    Config(config::Config),
     /// Promote an observer to a voter.
     AddVoter {
         /// Node id.
@@ -109,6 +113,7 @@ pub fn run(options: &Cluster) -> Result<(), CommandError> {
         Command::Status { why: Some(named) } => return why::why(client, named, output),
         Command::Health(_) => unreachable!("it connects by itself"),
         Command::Members => return members::members(client, output),
+        Command::Config(command) => return config::run(client, command, output),
         Command::Reassign(options) => return reassign::reassign(client, options, output),
         Command::Rebalance(options) => return rebalance::rebalance(client, options, output),
         Command::Decommission(options) => {
@@ -121,32 +126,13 @@ pub fn run(options: &Cluster) -> Result<(), CommandError> {
             ..
         } => return reassign::elect(client, partitions, *unclean, output),
         Command::AddVoter { node: id } => {
-            let QuorumReplica {
-                node, directory, ..
-            } = member(client, *id)?;
-            let request = AddRaftVoterRequest {
-                timeout_ms: TIMEOUT_MS,
-                node,
-                directory,
-                ..Default::default()
-            };
-            of_node(Request::AddRaftVoter(request), id, "is a voter")
+            of_node(add_voter(member(client, *id)?), id, "is a voter")
         }
-        Command::RemoveVoter { node: id } => {
-            let QuorumReplica {
-                node, directory, ..
-            } = member(client, *id)?;
-            let request = RemoveRaftVoterRequest {
-                cluster_id: None,
-                node,
-                directory,
-            };
-            of_node(
-                Request::RemoveRaftVoter(request),
-                id,
-                "is no voter any more",
-            )
-        }
+        Command::RemoveVoter { node: id } => of_node(
+            remove_voter(member(client, *id)?),
+            id,
+            "is no voter any more",
+        ),
         Command::Unregister { node } => of_node(
             Request::UnregisterBroker(UnregisterBrokerRequest {
                 node: NodeId(*node),
@@ -160,6 +146,23 @@ pub fn run(options: &Cluster) -> Result<(), CommandError> {
     change(client, &request, &what)?;
     let text = format!("{what} {done}");
     output.print_line(&text, json!({"message": text}))
+}
+
+fn add_voter(member: QuorumReplica) -> Request {
+    Request::AddRaftVoter(AddRaftVoterRequest {
+        timeout_ms: TIMEOUT_MS,
+        node: member.node,
+        directory: member.directory,
+        ..Default::default()
+    })
+}
+
+fn remove_voter(member: QuorumReplica) -> Request {
+    Request::RemoveRaftVoter(RemoveRaftVoterRequest {
+        cluster_id: None,
+        node: member.node,
+        directory: member.directory,
+    })
 }
 
 /// The request for a feature level, its subject, and what to say when it is done.

@@ -12,7 +12,7 @@ use seedlog_core::secret::Secret;
 
 use crate::arguments::{file, jaas, properties};
 
-type Properties = BTreeMap<String, String>;
+pub type Properties = BTreeMap<String, String>;
 
 /// What a command takes from the file.
 #[derive(Clone, Debug, Default)]
@@ -24,14 +24,23 @@ pub struct CommandConfig {
 
 /// Reads the file, and the certificates and the key that it names.
 pub fn read(path: &str) -> Result<CommandConfig, String> {
-    let bytes = file::read_bytes(path).map_err(|it| it.to_string())?;
-    parse(&file::utf8_or_latin1(&bytes))
+    of_keys(&read_keys(path)?)
 }
 
-fn parse(text: &str) -> Result<CommandConfig, String> {
+/// Reads the file's keys that have a value.
+pub fn read_keys(path: &str) -> Result<Properties, String> {
+    let bytes = file::read_bytes(path).map_err(|it| it.to_string())?;
+    parse_keys(&file::utf8_or_latin1(&bytes))
+}
+
+fn parse_keys(text: &str) -> Result<Properties, String> {
     let all = properties::parse(text).map_err(|it| it.to_string())?;
     let set = all.into_iter().filter(|it| !it.value.is_empty());
-    let all = Properties::from_iter(set.map(|it| (it.key, it.value)));
+    Ok(set.map(|it| (it.key, it.value)).collect())
+}
+
+/// Checks the keys, and reads the files that they name.
+pub fn of_keys(all: &Properties) -> Result<CommandConfig, String> {
     let protocol = all.get("security.protocol").map(|it| it.to_uppercase());
     let (has_tls, has_login) = match protocol.as_deref() {
         None if all
@@ -50,9 +59,9 @@ fn parse(text: &str) -> Result<CommandConfig, String> {
             )
         }
     };
-    let login = has_login.then(|| login(&all)).transpose()?;
+    let login = has_login.then(|| login(all)).transpose()?;
     Ok(CommandConfig {
-        security: Security::new(has_tls.then(|| tls::config(&all)).transpose()?, login),
+        security: Security::new(has_tls.then(|| tls::config(all)).transpose()?, login),
         servers: all
             .get("bootstrap.servers")
             .or(all.get("metadata.broker.list"))
@@ -60,12 +69,15 @@ fn parse(text: &str) -> Result<CommandConfig, String> {
     })
 }
 
-fn login(all: &Properties) -> Result<ClientLogin, &'static str> {
+/// Parses the name of a mechanism that takes a password.
+pub fn mechanism(name: &str) -> Result<Mechanism, &'static str> {
+    let named = Mechanism::named(&name.to_uppercase()).filter(|it| *it != Mechanism::OAuthBearer);
+    named.ok_or("sasl.mechanism must be SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN")
+}
+
+pub fn login(all: &Properties) -> Result<ClientLogin, &'static str> {
     let name = all.get("sasl.mechanism").or(all.get("sasl.mechanisms"));
-    let mechanism = name
-        .and_then(|it| Mechanism::named(&it.to_uppercase()))
-        .filter(|it| *it != Mechanism::OAuthBearer)
-        .ok_or("sasl.mechanism must be SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN")?;
+    let mechanism = mechanism(name.map_or("", String::as_str))?;
     let options = all
         .get("sasl.jaas.config")
         .map(|it| jaas::options(it))
@@ -87,7 +99,30 @@ fn login(all: &Properties) -> Result<ClientLogin, &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::parse;
+    use super::*;
+
+    fn parse(text: &str) -> Result<CommandConfig, String> {
+        of_keys(&parse_keys(text)?)
+    }
+
+    #[test]
+    fn a_written_login_is_read_back() {
+        let password = " p\\n\"'; =ä😀\t ";
+        let line = properties::line(
+            "sasl.jaas.config",
+            &jaas::config(Mechanism::Plain, "a l", password),
+        );
+        let login = parse(&format!("{SASL}{line}"))
+            .expect("parsed")
+            .security
+            .login
+            .expect("a login");
+        assert!(line.is_ascii(), "{line}");
+        assert_eq!(
+            (&login.user[..], login.secret.expose()),
+            ("a l", password.as_bytes())
+        );
+    }
 
     const SASL: &str = "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\n";
 

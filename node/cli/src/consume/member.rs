@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use seedlog_base::logging::writer::report_error;
 use seedlog_base::random::{self, RandomError};
 use seedlog_client::error::{check_code, with_retries, ClientError};
+use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{check_topic_id, describe_topic, isolated_offsets, Isolation, LATEST};
 use seedlog_client::{clock, groups, response};
@@ -15,7 +16,6 @@ use seedlog_core::api::*;
 use seedlog_net::consumer::{is_fenced, Consumer, Member, Subscription, TopicPartition};
 
 use crate::advice::with_advice;
-use crate::position::Position;
 
 /// The rebalance timeout: Kafka's default `max.poll.interval.ms`.
 const REBALANCE_MS: i32 = 300_000;

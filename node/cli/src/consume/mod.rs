@@ -1,4 +1,4 @@
-//! `seedlog consume`: fetches a topic's records and prints them, optionally as a member of a consumer group.
+//! `seedlog consume`: fetches the records of topics and prints them, optionally as a member of a consumer group.
 
 mod member;
 
@@ -15,7 +15,9 @@ use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
-use seedlog_client::records::{fetch_request, DECOMPRESSED_BYTES_MAX};
+use seedlog_client::filter::Filter;
+use seedlog_client::position::Position;
+use seedlog_client::records::{fetch_request, isolation, DECOMPRESSED_BYTES_MAX, FETCH_WAIT_MS};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
@@ -33,15 +35,20 @@ use crate::error::CommandError;
 use crate::group::name::find_group;
 use crate::interrupt::stop_signal;
 use crate::output::{print_line, progress};
-use crate::position::Position;
 use crate::record_text::{separator, Format, Printer};
 use crate::target::Target;
+use crate::topic::names;
 use member::GroupMember;
 
 #[derive(Args, Debug)]
 pub struct Consume {
-    /// Topic name.
-    pub topic: String,
+    /// Topic names, or patterns such as 'logs-*'. With several or with a pattern, JSON and --meta also print the topic.
+    #[arg(required = true, value_name = "TOPIC")]
+    pub topics: Vec<String>,
+    /// Print only the records that match: a text, or comparisons such as 'user.id = 12 and header.env = prod'. A group
+    /// also commits the others.
+    #[arg(long, value_name = "EXPRESSION")]
+    pub filter: Option<Filter>,
     /// Where to start in each partition: start, end, an offset, -10 for the last ten, an age (10m, 2h), or a time
     /// (2026-12-19T18:00:00Z).
     #[arg(long, default_value = "start", allow_negative_numbers = true)]
@@ -81,14 +88,6 @@ pub struct Consume {
 fn count(text: &str) -> Result<u64, &'static str> {
     let count = text.parse().ok().filter(|it| *it > 0);
     count.ok_or("expected a number, 1 or greater")
-}
-
-fn isolation(text: &str) -> Result<Isolation, &'static str> {
-    match text {
-        "read_committed" => Ok(Isolation::ReadCommitted),
-        "read_uncommitted" => Ok(Isolation::ReadUncommitted),
-        _ => Err("expected read_committed or read_uncommitted"),
-    }
 }
 
 /// The interval at which the consumer checks for added partitions.
@@ -141,14 +140,57 @@ impl Repairs {
     }
 }
 
-/// The state of one `consume`.
+/// The state of one topic.
 struct Reader<'a> {
     options: &'a Consume,
     topic: TopicRef,
+    /// The end offsets when the command began.
+    ends: BTreeMap<i32, i64>,
     repairs: Repairs,
+    /// How long a Fetch waits. It is 0 if other topics would wait behind it.
+    wait_ms: i32,
+}
+
+/// The output of all topics.
+struct Printed {
     /// Records that may still be printed.
     left: u64,
-    printed: ProgressBar,
+    bar: ProgressBar,
+}
+
+impl Consume {
+    fn names_topics(&self) -> bool {
+        self.topics.len() > 1 || names::is_pattern(&self.topics[0])
+    }
+}
+
+impl Reader<'_> {
+    fn open<'a>(
+        client: &mut Client,
+        options: &'a Consume,
+        name: String,
+        wait_ms: i32,
+    ) -> Result<(Reader<'a>, TopicMetadata), ClientError> {
+        let metadata = describe_partitions(client, &name, options.partition)?;
+        let reader = Reader {
+            options,
+            topic: TopicRef {
+                name,
+                id: metadata.id,
+            },
+            ends: isolated_offsets(client, &metadata, LATEST, options.isolation)?,
+            repairs: Repairs::default(),
+            wait_ms,
+        };
+        Ok((reader, metadata))
+    }
+
+    /// With `--until-end`, drops the partitions that have reached their end.
+    fn keep_unread(&self, next: &mut BTreeMap<i32, i64>) {
+        if self.options.until_end {
+            next.retain(|index, offset| *offset < self.ends.get(index).copied().unwrap_or(0));
+        }
+    }
 }
 
 /// The reader of a pipe may print to the same terminal, so only output into a file gets a bar.
@@ -162,26 +204,36 @@ fn progress_into_file(total: Option<u64>) -> ProgressBar {
 /// Runs `consume`.
 pub fn consume(options: &Consume) -> Result<(), CommandError> {
     let client = &mut options.target.connect()?;
-    let topic = describe_partitions(client, &options.topic, options.partition)?;
-    let ends = isolated_offsets(client, &topic, LATEST, options.isolation)?;
-    let read = TopicRef {
-        name: options.topic.clone(),
-        id: topic.id,
-    };
-    let mut reader = Reader {
-        options,
-        topic: read.clone(),
-        repairs: Repairs::default(),
+    let names = names::expand(client, &options.topics)?;
+    if options.group.is_some() && names.len() > 1 {
+        return Err(CommandError::Flags("--group takes one topic"));
+    }
+    let wait_ms = if names.len() == 1 { FETCH_WAIT_MS } else { 0 };
+    let opened = names
+        .into_iter()
+        .map(|it| Reader::open(client, options, it, wait_ms));
+    let mut opened = opened.collect::<Result<Vec<_>, _>>()?;
+    let mut printed = Printed {
         left: options.count.unwrap_or(u64::MAX),
-        printed: progress_into_file(options.count),
+        bar: progress_into_file(options.count),
     };
     if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
-        print_line("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
+        let topic = if options.names_topics() {
+            "TOPIC\t"
+        } else {
+            ""
+        };
+        print_line(&format!("{topic}PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE"))?;
     }
-    if let Some(group) = &options.group {
+    if let (Some(group), [(reader, _)]) = (&options.group, &mut opened[..]) {
         let group = find_group(client, group)?;
-        let mut member = GroupMember::new(&group, read, options.from, options.isolation)?;
-        return match consume_in_group(client, &mut reader, &mut member, &ends) {
+        let mut member = GroupMember::new(
+            &group,
+            reader.topic.clone(),
+            options.from,
+            options.isolation,
+        )?;
+        return match consume_in_group(client, reader, &mut printed, &mut member) {
             // The coordinator cannot be reached, so do not try to leave the group.
             Err(failure) if failure.is_unreachable() => Err(failure),
             Err(failure) if failure.exit_code() != 0 => {
@@ -192,64 +244,86 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
             _ => Ok(member.leave(client)?),
         };
     }
-    let mut next = options
-        .from
-        .isolated_offsets(client, &topic, &ends, options.isolation)?;
-    if options.until_end {
-        // Markers and compaction can make the records fewer than their offsets.
-        let unread = next
-            .iter()
-            .filter_map(|(index, at)| u64::try_from(ends.get(index)? - at).ok());
-        reader.printed = progress_into_file(Some(reader.left.min(unread.sum())));
+    let mut readers = Vec::new();
+    for (reader, metadata) in opened {
+        let next =
+            (options.from).isolated_offsets(client, &metadata, &reader.ends, options.isolation)?;
+        readers.push((reader, next));
     }
+    if options.until_end && options.filter.is_none() {
+        // Markers and compaction can make the records fewer than their offsets.
+        let unread = readers.iter().flat_map(|(reader, next)| {
+            (next.iter()).filter_map(|(index, at)| u64::try_from(reader.ends.get(index)? - at).ok())
+        });
+        printed.bar = progress_into_file(Some(printed.left.min(unread.sum())));
+    }
+    consume_in_turn(client, options, readers, &mut printed)
+}
+
+/// Consumes each topic from its positions, one fetch at a time.
+fn consume_in_turn(
+    client: &mut Client,
+    options: &Consume,
+    mut readers: Vec<(Reader, BTreeMap<i32, i64>)>,
+    printed: &mut Printed,
+) -> Result<(), CommandError> {
+    let reads_all = !options.until_end && options.partition.is_none();
     let mut refreshed_at = Instant::now();
     loop {
-        let all = !options.until_end && options.partition.is_none();
-        if all && refreshed_at.elapsed() >= METADATA_REFRESH {
+        if reads_all && refreshed_at.elapsed() >= METADATA_REFRESH {
             refreshed_at = Instant::now();
-            read_new_partitions(client, &options.topic, &mut next)?;
+            for (reader, next) in &mut readers {
+                read_new_partitions(client, &reader.topic.name, next)?;
+            }
         }
-        keep_unread(options, &mut next, &ends);
-        if next.is_empty() || reader.left == 0 {
+        readers.retain_mut(|(reader, next)| {
+            reader.keep_unread(next);
+            !next.is_empty()
+        });
+        if readers.is_empty() {
             return Ok(());
         }
         check_output_open()?;
-        print_more(client, &mut reader, &mut next)?;
+        let mut is_idle = true;
+        for (reader, next) in &mut readers {
+            let before = next.clone();
+            print_more(client, reader, printed, next)?;
+            if printed.left == 0 {
+                return Ok(());
+            }
+            is_idle &= reader.wait_ms == 0 && *next == before;
+        }
+        if is_idle {
+            thread::sleep(IDLE);
+        }
     }
 }
 
-/// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at these end offsets.
+/// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at the end offsets.
 fn consume_in_group(
     client: &mut Client,
     reader: &mut Reader,
+    printed: &mut Printed,
     member: &mut GroupMember,
-    ends: &BTreeMap<i32, i64>,
 ) -> Result<(), CommandError> {
     let no_signals = |e: io::Error| CommandError::io("cannot install signal handlers", e);
-    let (stop, options) = (stop_signal().map_err(no_signals)?, reader.options);
-    while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
+    let stop = stop_signal().map_err(no_signals)?;
+    while printed.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
         check_output_open()?;
         member.poll(client)?;
         let mut next = member.positions();
-        keep_unread(options, &mut next, ends);
+        reader.keep_unread(&mut next);
         if !next.is_empty() {
-            let printed = print_more(client, reader, &mut next);
+            let outcome = print_more(client, reader, printed, &mut next);
             member.advance(next);
-            printed?;
-        } else if options.until_end && member.is_settled(client)? {
+            outcome?;
+        } else if reader.options.until_end && member.is_settled(client)? {
             break;
         } else {
             thread::sleep(IDLE);
         }
     }
     Ok(())
-}
-
-/// With `--until-end`, drops the partitions that have reached their end.
-fn keep_unread(options: &Consume, next: &mut BTreeMap<i32, i64>, ends: &BTreeMap<i32, i64>) {
-    if options.until_end {
-        next.retain(|index, offset| *offset < ends.get(index).copied().unwrap_or(0));
-    }
 }
 
 /// Detects a closed output pipe. Without new records, no write would notice it.
@@ -264,25 +338,21 @@ fn check_output_open() -> Result<(), CommandError> {
 fn print_more(
     client: &mut Client,
     reader: &mut Reader,
+    printed: &mut Printed,
     next: &mut BTreeMap<i32, i64>,
 ) -> Result<(), CommandError> {
-    let options = reader.options;
-    let fetched = fetch(
-        client,
-        &reader.topic,
-        next,
-        options.isolation,
-        &mut reader.repairs,
-    )?;
+    let fetched = fetch(client, reader, next)?;
+    let (options, name) = (reader.options, &reader.topic.name);
     if !fetched.out_of_range.is_empty() {
-        let topic = describe_partitions(client, &options.topic, options.partition)?;
+        let topic = describe_partitions(client, name, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
         for index in fetched.out_of_range {
-            skip_to(next, &options.topic, index, starts.get(&index).copied())?;
+            skip_to(next, name, index, starts.get(&index).copied())?;
         }
     }
     let printer = Printer {
         format: options.format,
+        topic: options.names_topics().then_some(name),
         meta: options.meta,
         separator: options.key_separator.as_deref(),
         is_terminal: io::stdout().is_terminal(),
@@ -295,12 +365,12 @@ fn print_more(
     } in fetched.partitions
     {
         for record in &records {
-            if reader.left == 0 {
+            if printed.left == 0 {
                 after = record.offset;
                 break;
             }
-            reader.left -= 1;
-            reader.printed.inc(1);
+            printed.left -= 1;
+            printed.bar.inc(1);
             printer
                 .print(&mut out, index, record)
                 .map_err(CommandError::output)?;
@@ -349,12 +419,16 @@ fn skip_to(
 
 fn fetch(
     client: &mut Client,
-    topic: &TopicRef,
+    reader: &mut Reader,
     next: &BTreeMap<i32, i64>,
-    isolation: Isolation,
-    repairs: &mut Repairs,
 ) -> Result<FetchResult, ClientError> {
-    let request = fetch_request(topic.clone(), next, isolation);
+    let Reader {
+        options,
+        topic,
+        repairs,
+        ..
+    } = reader;
+    let request = fetch_request(topic.clone(), next, options.isolation, reader.wait_ms);
     // A retry is safe: the offsets advance only when records are printed.
     with_retries(|| {
         let response = response!(Fetch, client.call_with_reconnect(&request)?);
@@ -372,7 +446,7 @@ fn fetch(
         let (mut fetched, mut error) = (Vec::<Fetched>::new(), None);
         for part in &parts {
             let offset = next[&part.index];
-            match decoded(&topic.name, offset, part) {
+            match decoded(&topic.name, offset, part, options.filter.as_ref()) {
                 Ok(part) => {
                     repairs.0.remove(&part.index);
                     fetched.push(part)
@@ -405,14 +479,21 @@ fn is_in_doubt(response: &FetchResponse) -> bool {
     })
 }
 
-/// Decompresses and decodes the records of one partition.
-fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, ClientError> {
+/// Decompresses and decodes those records of one partition that match the filter.
+fn decoded(
+    topic: &str,
+    from: i64,
+    part: &PartitionFetched,
+    filter: Option<&Filter>,
+) -> Result<Fetched, ClientError> {
     let what = format!("fetch of {topic}/{} from offset {from}", part.index);
     check_code(part.error, &what, None)?;
     let mut next_offset = from;
     let mut records = Vec::new();
     let read = read_partition(part, &mut next_offset, READ_LIMITS, |record, plain| {
-        records.push(record.into_record(plain));
+        if filter.is_none_or(|it| it.matches(&record)) {
+            records.push(record.into_record(plain));
+        }
         true
     });
     read.map_err(|error| {

@@ -6,6 +6,7 @@ use clap::{ArgGroup, Args};
 use seedlog_base::logging::escape;
 use seedlog_client::error::ClientError;
 use seedlog_client::groups;
+use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{describe_partitions, offsets, EARLIEST, LATEST};
 use seedlog_core::error_code::ErrorCode;
@@ -15,7 +16,6 @@ use serde_json::{json, Value};
 use crate::error::CommandError;
 use crate::group::name::find_group;
 use crate::output::{or_dash, print_json, print_line, print_table, Output};
-use crate::position::Position;
 use crate::target::Target;
 
 #[derive(Args, Debug)]

@@ -74,6 +74,9 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
                 .map_err(CommandError::failed)?,
         );
     }
+    for http in options.listeners.iter_mut().flat_map(|it| &mut it.http) {
+        http.has_admin = true;
+    }
     options.listeners = listeners::checked(options.listeners)?;
     let mut all = if given.brokers == 1 {
         let inside = (1..)

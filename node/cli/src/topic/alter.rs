@@ -6,6 +6,7 @@ use seedlog_client::topics::{alter_configs, create_partitions};
 use seedlog_core::api::*;
 use serde_json::json;
 
+use super::names;
 use crate::error::CommandError;
 use crate::output::Output;
 use crate::target::Target;
@@ -15,8 +16,9 @@ use crate::target::Target;
     ArgGroup::new("change").required(true).multiple(true).args(["configs", "deleted", "partitions"])
 ))]
 pub struct Alter {
-    /// Topic name.
-    name: String,
+    /// Topic names, or patterns such as 'logs-*'.
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
     /// Set a topic config, such as retention.ms=7d; may be repeated.
     #[arg(long = "config", short = 'c')]
     configs: Vec<String>,
@@ -48,16 +50,19 @@ pub fn alter(options: &Alter, output: Output) -> Result<(), CommandError> {
             .iter()
             .map(|name| change(name, OPERATION_DELETE, None)),
     );
-    let (client, name) = (&mut options.target.connect()?, &options.name);
-    // This takes two requests. Validate the second one first, so that nothing has changed if either is refused.
-    if let Some(total) = options.partitions {
-        create_partitions(client, name, total, true)?;
-    }
-    if !changes.is_empty() {
-        alter_configs(client, &[Some(name)], &changes)?;
-    }
-    if let Some(total) = options.partitions {
-        create_partitions(client, name, total, false)?;
-    }
-    output.print_line(&format!("altered {name}"), json!({"altered": name}))
+    let client = &mut options.target.connect()?;
+    let all = names::expand(client, &options.names)?;
+    names::for_each(&all, |name| {
+        // This takes two requests. Validate the second one first, so that nothing has changed if either is refused.
+        if let Some(total) = options.partitions {
+            create_partitions(client, name, total, true)?;
+        }
+        if !changes.is_empty() {
+            alter_configs(client, &[Some(name)], &changes)?;
+        }
+        if let Some(total) = options.partitions {
+            create_partitions(client, name, total, false)?;
+        }
+        output.print_line(&format!("altered {name}"), json!({"altered": name}))
+    })
 }

@@ -1,22 +1,25 @@
-//! `seedlog topic`: lists, creates, describes and deletes topics.
+//! `seedlog topic`: lists, creates, describes, trims and deletes topics.
 
 mod alter;
+pub mod names;
+mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytesize::ByteSize;
 use clap::Subcommand;
 use seedlog_base::config::units::name_and_value;
-use seedlog_client::call;
-use seedlog_client::error::check_code;
+use seedlog_base::logging::escape;
+use seedlog_client::error::check_response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    config_source, create_topic, describe_topic, metadata, offsets, topic_configs, topic_ref,
-    EARLIEST, LATEST,
+    config_source, create_topic, delete_topic_request, describe_topic, metadata, offsets,
+    topic_configs, EARLIEST, LATEST,
 };
 use seedlog_core::api::*;
 use serde_json::{json, Value};
 
+use crate::confirmation::confirm;
 use crate::error::CommandError;
 use crate::output::{counted, ids, json_ids, or_dash, print_json, print_line, print_table, Output};
 use crate::target::Target;
@@ -27,13 +30,17 @@ pub enum Topic {
     /// List topics.
     #[command(visible_alias = "list")]
     Ls {
+        /// List only these topics, or those that fit patterns such as 'logs-*'.
+        #[arg(value_name = "NAME")]
+        names: Vec<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Create a topic.
+    /// Create topics.
     Create {
-        /// Topic name.
-        name: String,
+        /// Topic names.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
         /// Number of partitions.
         #[arg(long, short = 'p', default_value_t = 1)]
         partitions: i32,
@@ -50,19 +57,27 @@ pub enum Topic {
     Alter(Alter),
     /// Show a topic's partitions, and the configs that are set for it.
     Describe {
-        /// Topic name.
-        name: String,
+        /// Topic names, or patterns such as 'logs-*'.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
         /// Also show the configs that the topic inherits, and where each comes from.
         #[arg(long)]
         all: bool,
         #[command(flatten)]
         target: Target,
     },
-    /// Delete a topic.
+    /// Delete a topic's records before a position. This is a dry run unless --execute is given.
+    #[command(alias = "trim-prefix")]
+    Trim(trim::Trim),
+    /// Delete topics. Asks first if a pattern chooses them.
     #[command(visible_alias = "delete")]
     Rm {
-        /// Topic name.
-        name: String,
+        /// Topic names, or patterns such as 'logs-*'.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -71,9 +86,9 @@ pub enum Topic {
 /// Runs a `topic` subcommand.
 pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
     match command {
-        Topic::Ls { target } => list(target, output),
+        Topic::Ls { names, target } => list(target, names, output),
         Topic::Create {
-            name,
+            names,
             partitions,
             replication_factor,
             configs,
@@ -83,21 +98,42 @@ pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
             let parse = |text: &String| {
                 name_and_value(text).map(|(key, value)| NewConfig::new(key, &value))
             };
-            let configs = configs.iter().map(parse).collect::<Result<_, _>>()?;
-            let made = create_topic(client, name, *partitions, *replication_factor, configs)?;
-            let json = json!({"created": name, "partitions": made});
-            let made = counted(made, "partition", std::io::stdout());
-            output.print_line(&format!("created {name} with {made}"), json)
+            let configs: Vec<_> = configs.iter().map(parse).collect::<Result<_, _>>()?;
+            names::for_each(names, |name| {
+                let made = create_topic(
+                    client,
+                    name,
+                    *partitions,
+                    *replication_factor,
+                    configs.clone(),
+                )?;
+                let json = json!({"created": name, "partitions": made});
+                let made = counted(made, "partition", std::io::stdout());
+                output.print_line(&format!("created {name} with {made}"), json)
+            })
         }
         Topic::Alter(options) => alter::alter(options, output),
-        Topic::Describe { name, all, target } => describe(target, name, *all, output),
-        Topic::Rm { name, target } => remove(target, name, output),
+        Topic::Describe { names, all, target } => {
+            let client = &mut target.connect()?;
+            let names = names::expand(client, names)?;
+            names::for_each(&names, |name| {
+                if output == Output::Terminal && name != names[0] {
+                    print_line("")?;
+                }
+                describe(client, name, *all, output)
+            })
+        }
+        Topic::Trim(options) => trim::trim(options, output),
+        Topic::Rm { names, yes, target } => remove(target, names, *yes, output),
     }
 }
 
-fn list(target: &Target, output: Output) -> Result<(), CommandError> {
+fn list(target: &Target, patterns: &[String], output: Output) -> Result<(), CommandError> {
     let client = &mut target.connect()?;
-    let topics = metadata(client, None)?;
+    let mut topics = metadata(client, None)?;
+    topics.retain(|topic| {
+        patterns.is_empty() || patterns.iter().any(|it| names::fits(it, topic.name()))
+    });
     if output == Output::Piped {
         let line =
             |it: &TopicMetadata| format!("{}\t{} partitions", it.name(), it.partitions.len());
@@ -154,18 +190,27 @@ fn partition_sizes(client: &mut Client, topics: &[TopicMetadata]) -> BTreeMap<(S
     sizes
 }
 
-fn remove(target: &Target, name: &str, output: Output) -> Result<(), CommandError> {
-    let request = DeleteTopicsRequest {
-        topics: vec![topic_ref(name).into()],
-        topic_names: Vec::new(),
-        timeout_ms: 30_000,
-    };
-    let subject = format!("topic {name}");
-    for it in call!(target.connect()?, DeleteTopics, request).topics {
-        check_code(it.error, &subject, it.error_message.as_deref())?;
-        output.print_line(&format!("deleted {name}"), json!({"deleted": name}))?;
+fn remove(
+    target: &Target,
+    words: &[String],
+    is_confirmed: bool,
+    output: Output,
+) -> Result<(), CommandError> {
+    let client = &mut target.connect()?;
+    let all = names::expand(client, words)?;
+    if !is_confirmed && words.iter().any(|it| names::is_pattern(it)) {
+        let question = format!(
+            "{}\nType the number of these topics, {}, to delete them: ",
+            all.join("\n"),
+            all.len()
+        );
+        confirm(&escape::lines(&question), &all.len().to_string())?;
     }
-    Ok(())
+    names::for_each(&all, |name| {
+        let response = client.call(&delete_topic_request(name, 30_000))?;
+        check_response(&response, &format!("topic {name}"))?;
+        output.print_line(&format!("deleted {name}"), json!({"deleted": name}))
+    })
 }
 
 /// What `topic describe` shows.
@@ -176,8 +221,12 @@ struct Description {
     ends: BTreeMap<i32, i64>,
 }
 
-fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<(), CommandError> {
-    let client = &mut target.connect()?;
+fn describe(
+    client: &mut Client,
+    name: &str,
+    all: bool,
+    output: Output,
+) -> Result<(), CommandError> {
     let topic = describe_topic(client, name)?;
     // A partition without a leader is what an operator most needs to see.
     let mut led = topic.clone();

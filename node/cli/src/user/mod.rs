@@ -1,6 +1,6 @@
 //! `seedlog user`: sets, lists and deletes SCRAM credentials.
 
-mod password;
+pub mod password;
 
 use std::path::PathBuf;
 

@@ -1,6 +1,6 @@
 //! The authorizer, and the users, ACLs and quotas.
 
-use seedlog_client::access::{self, acls_json, entity_json, mechanism_name, quota_number};
+use seedlog_client::access::{self, acls_json, quota_json, user_json};
 use seedlog_core::api::*;
 use serde_json::{json, Value};
 
@@ -15,14 +15,7 @@ async fn authorizer(survey: &Survey<'_>) -> Result<Value, ApiError> {
 async fn users(survey: &Survey<'_>) -> Result<Value, ApiError> {
     let request = DescribeUserScramCredentialsRequest { users: None };
     let users = access::users_in(ask!(survey, DescribeUserScramCredentials, request))?;
-    let each = users.iter().map(|user| {
-        let mechanisms = user
-            .credentials
-            .iter()
-            .map(|it| mechanism_name(it.mechanism));
-        json!({"name": user.user, "mechanisms": Value::from_iter(mechanisms)})
-    });
-    Ok(each.collect())
+    Ok(users.iter().map(user_json).collect())
 }
 
 async fn acls(survey: &Survey<'_>) -> Result<Value, ApiError> {
@@ -33,12 +26,7 @@ async fn acls(survey: &Survey<'_>) -> Result<Value, ApiError> {
 
 async fn quotas(survey: &Survey<'_>) -> Result<Value, ApiError> {
     let entries = access::quotas_in(ask!(survey, DescribeClientQuotas, Default::default()))?;
-    let each = entries.iter().flat_map(|entry| {
-        entry.values.iter().map(|it| {
-            json!({"entity": entity_json(&entry.entity), "name": it.key, "value": quota_number(it.value)})
-        })
-    });
-    Ok(each.collect())
+    Ok(entries.iter().flat_map(quota_json).collect())
 }
 
 pub async fn all(survey: &Survey<'_>) -> Value {

@@ -14,9 +14,10 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files!(
     "icon.svg" "index.html" "base.css" "data.css" "narrow.css"
-    "access.js" "api.js" "bytes.js" "chart.js" "cluster.js" "dom.js" "group.js" "groups.js" "health.js"
-    "history.js" "login.js" "main.js" "map.js" "partition.js" "poll.js" "record-list.js" "records.js"
-    "send.js" "table.js" "tail.js" "text.js" "topic.js" "topics.js" "transactions.js" "widgets.js"
+    "access-actions.js" "access.js" "api.js" "broker.js" "bytes.js" "chart.js" "cluster.js" "configs.js"
+    "dialog.js" "dom.js" "group-actions.js" "group.js" "groups.js" "health.js" "history.js" "login.js" "main.js"
+    "map.js" "partition.js" "poll.js" "record-list.js" "records.js" "send.js" "table.js" "tail.js" "text.js"
+    "topic-actions.js" "topic.js" "topics.js" "transactions.js" "value.js" "widgets.js"
 );
 
 /// The file at this path, or the redirect to the console's page.

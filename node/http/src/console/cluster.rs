@@ -55,7 +55,7 @@ async fn quorum(survey: &Survey<'_>) -> Result<Value, ApiError> {
     }))
 }
 
-pub async fn brokers(survey: &Survey<'_>) -> Result<Value, ApiError> {
+pub async fn brokers(survey: &Survey<'_>, has_admin: bool) -> Result<Value, ApiError> {
     let cluster = survey.cluster().await?;
     let brokers = join_all(cluster.brokers.iter().map(|it| broker(survey, it)));
     let (brokers, quorum) = tokio::join!(brokers, quorum(survey));
@@ -64,6 +64,7 @@ pub async fn brokers(survey: &Survey<'_>) -> Result<Value, ApiError> {
         "node": survey.node().0,
         "version": env!("CARGO_PKG_VERSION"),
         "principal": survey.client.identity.principal.as_str(),
+        "has_admin": has_admin,
         "brokers": brokers,
         "quorum": survey.note("quorum", quorum),
     }))

@@ -34,6 +34,17 @@ impl Group {
             .collect()
     }
 
+    /// Drops the partitions of other topics. Returns whether any is left.
+    fn keep_only(&mut self, topic: &str) -> bool {
+        for member in &mut self.described.members {
+            member.owned.retain(|it| it.topic == topic);
+        }
+        if let Some(committed) = &mut self.committed {
+            committed.retain(|it, _| it.topic == topic);
+        }
+        !self.partitions().is_empty()
+    }
+
     /// The lag of all partitions with a committed offset, if there are any and all their ends are known.
     fn lag(&self, ends: &Offsets) -> Option<i64> {
         let committed = self.committed.as_ref().filter(|it| !it.is_empty())?;
@@ -123,7 +134,8 @@ async fn ends(survey: &Survey<'_>, groups: &[Group], mut all: Partitions) -> Off
         .await
 }
 
-pub async fn list(survey: &Survey<'_>, filter: &str) -> Result<Value, ApiError> {
+/// Lists all groups if `topic` is empty. Otherwise it lists the groups of that topic, with their lag in it.
+pub async fn list(survey: &Survey<'_>, filter: &str, topic: &str) -> Result<Value, ApiError> {
     let of_broker = async |node| {
         let response = ask!(survey, node, ListGroups, ListGroupsRequest::default());
         check(response.error, "list of groups")?;
@@ -143,7 +155,10 @@ pub async fn list(survey: &Survey<'_>, filter: &str) -> Result<Value, ApiError> 
     let each = by_coordinator
         .into_iter()
         .map(|(node, ids)| describe(survey, node, ids, false));
-    let groups = Vec::from_iter(survey.gather("groups", each).await.into_iter().flatten());
+    let mut groups = Vec::from_iter(survey.gather("groups", each).await.into_iter().flatten());
+    if !topic.is_empty() {
+        groups.retain_mut(|it| it.keep_only(topic));
+    }
     let all = survey.partitions(None).await?;
     let mut offline = all.iter().filter(|it| it.1.leader == NodeId::NONE);
     if let Some((key, _)) = offline.find(|it| it.0.topic == OFFSETS_TOPIC) {

@@ -10,7 +10,8 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::DATA_LOSS;
 use serde_json::{json, Value};
 
-use super::survey::{ask, matches, node_ids, Survey, PARTITIONS_PER_REQUEST};
+use super::survey::{ask, matches, node_ids, Survey};
+use crate::client::PARTITIONS_PER_REQUEST;
 use crate::error::{check, ApiError};
 
 const TOPICS_PER_PAGE: usize = 12;

@@ -1,10 +1,12 @@
 //! The web console: the files in `assets/`, and the routes under `/ui/api/` that give them their data.
 //!
 //! Each route makes Kafka requests with the viewer's rights (`survey.rs`). Only the console's own pages use these
-//! routes, so their JSON may change in any release. Offsets are strings, because JavaScript rounds above 2^53.
+//! routes, so their JSON may change in any release. Searches and changes use the API's documented routes.
+//! Offsets are strings, because JavaScript rounds above 2^53.
 
 mod access;
 mod assets;
+mod broker;
 mod cluster;
 mod groups;
 mod map;
@@ -52,12 +54,13 @@ impl Console {
         };
         let number = |name| call.number(name).map(Option::unwrap_or_default);
         let mut body = match *path {
-            ["cluster"] => cluster::brokers(survey).await?,
+            ["cluster"] => cluster::brokers(survey, call.has_admin).await?,
+            ["broker"] => broker::one(survey, number("id")?).await?,
             ["map"] => map::page(survey, &text("filter")?, number("page")? as usize).await?,
             ["topics"] => topics::list(survey).await?,
             ["topic"] => topics::one(survey, &text("name")?).await?,
             ["partition"] => partition::why(survey, &text("topic")?, number("index")?).await?,
-            ["groups"] => groups::list(survey, &text("filter")?).await?,
+            ["groups"] => groups::list(survey, &text("filter")?, &text("topic")?).await?,
             ["group"] => groups::one(survey, &text("id")?).await?,
             ["transactions"] => transactions::open(survey, &text("filter")?).await?,
             ["access"] => access::all(survey).await,

@@ -20,13 +20,11 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::client::Client;
+use crate::client::{Client, PARTITIONS_PER_REQUEST};
 use crate::error::{check, ApiError};
 
 /// The longest wait for a broker.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// The most partitions in one request.
-pub const PARTITIONS_PER_REQUEST: usize = 2_000;
 /// The most groups or transactions that a route describes. A filter finds the others.
 pub const DESCRIBED_MAX: usize = 1_000;
 

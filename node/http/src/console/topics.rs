@@ -1,17 +1,19 @@
 //! The list of topics, and one topic with its partitions and configs. The browser derives rates from the end offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::cluster::{Disk, TopicPartition};
 use seedlog_client::topics::Isolation::{ReadCommitted, ReadUncommitted};
-use seedlog_client::topics::{config_source, topic_ref, EARLIEST, LATEST};
+use seedlog_client::topics::{
+    config_source, configs_in, configs_request, topic_ref, EARLIEST, LATEST,
+};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use serde_json::{json, Value};
 
 use super::map::{partition_json, troubles};
-use super::survey::{ask, offset_json, Survey};
-use crate::error::{check, ApiError};
+use super::survey::{offset_json, Survey};
+use crate::error::ApiError;
 
 /// The size of a partition's largest replica.
 fn size(disks: &BTreeMap<NodeId, Disk>, key: &TopicPartition) -> Option<u64> {
@@ -49,6 +51,7 @@ pub async fn list(survey: &Survey<'_>) -> Result<Value, ApiError> {
                 "is_internal": survey.is_internal(&first.topic),
                 "partitions": partitions.len(),
                 "replicas": partition.replicas.len(),
+                "brokers": BTreeSet::from_iter(partitions.iter().flat_map(|(_, it)| &it.replicas).map(|it| it.0)),
                 "offline": count(|it| it.leader == NodeId::NONE),
                 "out_of_sync": count(|it| it.isr.len() < it.replicas.len()),
                 "start": sum(&starts),
@@ -59,22 +62,23 @@ pub async fn list(survey: &Survey<'_>) -> Result<Value, ApiError> {
     Ok(json!({"topics": Value::from_iter(topics)}))
 }
 
+pub fn config_json(config: &DescribedConfig) -> Value {
+    json!({
+        "name": config.name,
+        "value": config.value,
+        "source": config_source(config),
+        "is_read_only": config.read_only,
+        "documentation": config.documentation,
+    })
+}
+
 async fn configs(survey: &Survey<'_>, topic: &str) -> Result<Value, ApiError> {
-    let request = DescribeConfigsRequest {
-        resources: vec![ConfigQuery {
-            resource_type: RESOURCE_TOPIC,
-            resource_name: topic.into(),
-            keys: None,
-        }],
-        ..Default::default()
-    };
-    let result = ask!(survey, DescribeConfigs, request)
-        .results
-        .pop()
-        .unwrap_or_default();
-    check(result.error, &format!("configs of {topic}"))?;
-    let config = |it: &DescribedConfig| json!({"name": it.name, "value": it.value, "source": config_source(it)});
-    Ok(result.configs.iter().map(config).collect())
+    let request = Request::DescribeConfigs(DescribeConfigsRequest {
+        include_documentation: true,
+        ..configs_request(RESOURCE_TOPIC, topic)
+    });
+    let configs = configs_in(survey.ask(survey.node(), request).await?, topic)?;
+    Ok(configs.iter().map(config_json).collect())
 }
 
 pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {

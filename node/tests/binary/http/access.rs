@@ -12,7 +12,7 @@ use crate::security::{Site, BOOTSTRAP, PASSWORD};
 use crate::tls::{Authority, FILES};
 use crate::tokens::Issuer;
 
-fn as_user(web: &Web, user: &str, password: &str) -> Web {
+pub fn as_user(web: &Web, user: &str, password: &str) -> Web {
     web.with(&format!(
         "Authorization: Basic {}",
         BASE64_STANDARD.encode(format!("{user}:{password}"))
@@ -67,7 +67,7 @@ fn a_foreign_host_or_origin_is_refused_before_anything_happens() {
 }
 
 /// Starts three brokers that enforce ACLs. Returns a way to run commands as their superuser, and their HTTP listeners.
-fn secured(site: &Site) -> (impl Fn(&str) -> String, Vec<Web>) {
+pub fn secured(site: &Site) -> (impl Fn(&str) -> String, Vec<Web>) {
     let listeners =
         "--listener http://127.0.0.1:0?sasl=PLAIN&console --listener admin://127.0.0.1:0?sasl=PLAIN";
     let (mut broker, webs) = brokers(site, 3, &format!("{listeners} {BOOTSTRAP}"));
@@ -185,6 +185,8 @@ fn every_route_treats_a_hidden_topic_like_an_absent_one() {
         ("GET /topics/TOPIC/partitions/1", ""),
         ("GET /topics/TOPIC/partitions/1/offsets", ""),
         ("GET /topics/TOPIC/partitions/1/records", ""),
+        ("GET /topics/TOPIC/records", ""),
+        ("POST /topics/TOPIC/records:search", "{}"),
         ("GET /ui/api/topic?name=TOPIC", ""),
         ("GET /ui/api/partition?topic=TOPIC&index=1", ""),
         ("POST /consumers/own/instances/e/assignments", partitions),
@@ -215,7 +217,13 @@ fn a_user_without_the_right_holds_no_stream_and_no_body() {
     run("acl add --allow eve --topic t --operation describe");
     let eve = stranger(&site, &run, &webs[0]);
     let v3 = eve.v3_path("t");
-    for path in [&v3, &format!("{v3}:batch"), "/topics/t", "/consumers/g"] {
+    for path in [
+        &v3,
+        &format!("{v3}:batch"),
+        "/topics/t",
+        "/topics/t/records:search",
+        "/consumers/g",
+    ] {
         let (status, head) = read_head(&mut BufReader::new(eve.begin_chunked(path)));
         assert_eq!(status, 403, "{path}: {head}");
     }

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::process::{Child, Stdio};
 
 use serde_json::{json, Value};
 
@@ -69,6 +70,24 @@ pub fn listeners(site: &Site, count: usize) -> Vec<Web> {
             headers: String::new(),
         })
         .collect()
+}
+
+/// Writes these lines to `t` in the transaction `import`, which stays open until the process's input ends.
+pub fn open_import(broker: &Broker, lines: &str) -> Child {
+    let mut command = seedlog();
+    command.args(words("produce t --transactional-id import -b"));
+    let process = command
+        .arg(&broker.address)
+        .stdin(Stdio::piped())
+        .spawn()
+        .expect("run");
+    process
+        .stdin
+        .as_ref()
+        .expect("piped")
+        .write_all(lines.as_bytes())
+        .expect("written");
+    process
 }
 
 /// A produce body with these values.

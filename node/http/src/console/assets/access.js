@@ -1,6 +1,8 @@
 // The page of the authorizer, and of the users, ACLs and quotas.
 
-import { h } from './dom.js';
+import * as dialogs from './access-actions.js';
+import { action } from './dialog.js';
+import { act, h } from './dom.js';
 import { cluster } from './health.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
@@ -8,11 +10,8 @@ import { UNKNOWN, capital, contains, size, whole } from './text.js';
 import { badge, card, empty, failure, filterBox, gaps, heading, loaded, muted, some, stats } from './widgets.js';
 
 const NAME = { class: 'name' };
-const entity = (quota) =>
-  Object.entries(quota.entity)
-    .reverse()
-    .map(([type, name]) => `${type} ${name ?? '(default)'}`)
-    .join(', ');
+const entity = (quota) => dialogs.entityText(quota.entity);
+const buttons = (cell) => ({ isNumber: true, cell });
 const resource = (it) => [
   muted(it.resource.toLowerCase().replace('_', ' ')),
   ' ',
@@ -21,7 +20,7 @@ const resource = (it) => [
   it.pattern === 'PREFIXED' && badge('plain', 'prefix'),
 ];
 
-/** For each part: its title, the command that adds to it, and its columns. */
+/** For each part: its title, the command that adds to it, its columns, and the button and dialog that add to it. */
 const PARTS = {
   acls: [
     'ACLs',
@@ -31,10 +30,12 @@ const PARTS = {
       words('Permission', (it) => it.permission, {
         cell: (it) => badge(it.permission === 'ALLOW' ? 'good' : 'bad', capital(it.permission.toLowerCase())),
       }),
-      words('Operation', (it) => capital(it.operation.toLowerCase().replaceAll('_', ' '))),
+      words('Operation', (it) => dialogs.inWords(it.operation)),
       words('Resource', (it) => `${it.resource} ${it.name}`, { cell: resource }),
       words('Host', (it) => it.host, MINOR),
+      buttons((it) => action('Delete', () => dialogs.deleteAcl(it), `Delete the ACL of ${it.principal} on ${it.name}`)),
     ],
+    ['Add ACLs', dialogs.addAcls],
   ],
   users: [
     'Users',
@@ -43,13 +44,19 @@ const PARTS = {
       words('User', (it) => it.name, NAME),
       {
         title: 'Mechanisms',
+        isMinor: true,
         cell: (it) =>
           some(
             it.mechanisms.map((name) => badge('plain', name)),
             2,
           ),
       },
+      buttons(({ name }) => [
+        action('Password', () => dialogs.setUser(name), `Change the password of ${name}`),
+        action('Delete', () => dialogs.deleteUser(name), `Delete user ${name}`),
+      ]),
     ],
+    ['Add a user', () => dialogs.setUser()],
   ],
   quotas: [
     'Quotas',
@@ -60,7 +67,12 @@ const PARTS = {
       numbers('Limit', (it) => it.value, String, {
         cell: (it) => (it.name.endsWith('byte_rate') ? `${size(it.value)}/s` : it.value),
       }),
+      buttons((it) => [
+        action('Edit', () => dialogs.setQuota(it), `Edit ${it.name} of ${entity(it)}`),
+        action('Delete', () => dialogs.deleteQuota(it), `Delete ${it.name} of ${entity(it)}`),
+      ]),
     ],
+    ['Add a quota', () => dialogs.setQuota()],
   ],
 };
 
@@ -69,7 +81,7 @@ export function accessPage() {
   const poll = new Poll('access', { everyMs: 5000 });
   const refilter = () => Object.keys(PARTS).forEach((name) => (state[name].page = 0));
   const part = (data, name) => {
-    const [title, command, columns] = PARTS[name];
+    const [title, command, columns, add] = PARTS[name];
     if (name === 'acls' && data.authorizer?.mode === 'off') {
       return card(title, null, empty('The authorizer is off', ['Start with ', h('code', 'seedlog acl mode log'), '.']));
     }
@@ -80,7 +92,11 @@ export function accessPage() {
     const none = data[name].length
       ? empty('Nothing matches the filter')
       : empty('There are none', ['Add one with ', h('code', command), '.']);
-    return card(title, muted(whole(rows.length)), table(state[name], columns, rows, JSON.stringify, none));
+    return card(
+      title,
+      [muted(whole(rows.length)), action(...add)],
+      table(state[name], columns, rows, JSON.stringify, none),
+    );
   };
   const content = (data) => {
     const { mode, super_users: superUsers } = data.authorizer ?? {};
@@ -104,13 +120,22 @@ export function accessPage() {
         ['You are', h('span.name', cluster.data?.principal ?? UNKNOWN), 'the console has your rights'],
       ),
       part(data, 'acls'),
-      h('div.columns.even', part(data, 'users'), part(data, 'quotas')),
+      part(data, 'users'),
+      part(data, 'quotas'),
       gaps(data.missing, Object.keys(PARTS)),
     ];
   };
   return {
     title: 'Access',
     poll,
-    view: () => [heading('Access', { tools: filterBox(state, 'Filter', refilter) }), loaded(poll, content)],
+    view: () => [
+      heading('Access', {
+        tools: [
+          h('button', { onclick: act(dialogs.checkRight) }, 'Check a right'),
+          filterBox(state, 'Filter', refilter),
+        ],
+      }),
+      loaded(poll, content),
+    ],
   };
 }

@@ -43,10 +43,14 @@ function plot(points, { x, y }, grid = []) {
 
 export const sparkline = (points) => h('span.sparkline', plot(points, scale(points, 1000, 1)));
 
-/** A card with a chart. The pointer or the arrow keys pick a sample, whose time `state` remembers. */
+/**
+ * A card with a chart, or null while it would show no curve. The pointer or the arrow keys pick a sample, whose time
+ * `state` remembers.
+ */
 export function chart(state, title, points, format = compact, base = 1000) {
   const box = scale(points, base, SPAN_MIN_MS);
   const known = points.filter((it) => it.value != null);
+  if (known.length < 3 || known.every((it) => !it.value)) return null;
   const picked = known.find((it) => it.time === state.time);
   const onpointermove = act((event) => {
     const { left, width } = event.currentTarget.getBoundingClientRect();
@@ -85,7 +89,6 @@ export function chart(state, title, points, format = compact, base = 1000) {
         },
         plot(points, box, GRID),
         picked && h('span.cursor', { vars: { x: `${box.x(picked)}%`, y: `${box.y(picked)}%` } }),
-        known.length < 2 && h('span.waiting', points.length > 2 ? 'No value is known' : 'Collecting samples…'),
       ),
       h(
         'div.x-axis',

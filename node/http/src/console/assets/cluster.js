@@ -1,12 +1,12 @@
 // The page of the cluster: its health, brokers, metadata quorum and map of partitions.
 
 import { h } from './dom.js';
-import { BROKER_STATES, cluster, nodeFindings, partitionFindings } from './health.js';
+import { brokerBadge, cluster, nodeFindings, partitionFindings } from './health.js';
 import { legend, map } from './map.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, pager, table } from './table.js';
 import { UNKNOWN, distance, duration, plural, size, total, whole } from './text.js';
-import { badge, card, failure, filterBox, gaps, heading, loaded, muted, stats } from './widgets.js';
+import { badge, brokerLink, card, failure, filterBox, gaps, heading, loaded, muted, stats } from './widgets.js';
 
 function figures({ brokers, quorum }, partitions, findings) {
   const up = brokers.filter((it) => it.state === 'up').length;
@@ -36,8 +36,11 @@ function figures({ brokers, quorum }, partitions, findings) {
 function brokersCard(state, { brokers }, loads = {}) {
   const load = (name) => (it) => loads[it.id]?.[name];
   const columns = [
-    { title: 'Broker', cell: (it) => [h('strong', it.id), ' ', muted(it.address, it.rack != null && ` · ${it.rack}`)] },
-    { title: 'State', cell: (it) => (it.is_disk_full ? badge('bad', 'Disk full') : badge(...BROKER_STATES[it.state])) },
+    {
+      title: 'Broker',
+      cell: (it) => [h('strong', brokerLink(it.id)), ' ', muted(it.address, it.rack != null && ` · ${it.rack}`)],
+    },
+    { title: 'State', cell: brokerBadge },
     numbers('Leaders', load('leaders')),
     numbers('Replicas', load('replicas'), whole, MINOR),
     numbers('Stored', load('bytes'), size, MINOR),

@@ -12,7 +12,7 @@ const drawn = new WeakMap();
 /**
  * Describes an element, such as h('a.button', { href }, 'Open'). The properties are optional, and are attributes except:
  * `key` identifies the element among its siblings, `onclick` and the like are handlers, `vars` sets CSS variables, and
- * `value` and `checked` are only the first state of a control.
+ * `value` and `checked` set the state of a control when they change.
  */
 export function h(selector, ...rest) {
   const [tag, ...classes] = selector.split('.');
@@ -58,8 +58,9 @@ function update(node, view) {
     if (old?.props[name] !== view.props[name]) setProperty(node, name, view.props[name]);
   }
   patch(node, view.children);
-  if (!old && value != null) node.value = value;
-  if (!old && checked) node.checked = true;
+  const isNew = view.tag === 'select' || value !== old?.props.value;
+  if (value != null && isNew && (!old || node.value !== value)) node.value = value;
+  if (checked !== old?.props.checked) node.checked = checked;
 }
 
 /** Names each child by its key, or else by its place among those without one. */
@@ -99,6 +100,13 @@ export function redraw() {
   });
 }
 
+let focusNext = null;
+
+/** Focuses an element after the next drawing. */
+export function focusSoon(selector, preventScroll = true) {
+  focusNext = () => document.querySelector(selector)?.focus({ preventScroll });
+}
+
 /** The sections around an element, the nearest first. */
 function sectionsAround(node) {
   const section = node?.parentElement?.closest('section, main');
@@ -115,6 +123,8 @@ export function mount(root, view, after) {
     const place = places.find((it) => it?.isConnected);
     if (place && place !== focused) place.tabIndex = -1;
     if (place !== document.activeElement) place?.focus({ preventScroll: true });
+    focusNext?.();
+    focusNext = null;
     after();
   };
   redraw();

@@ -1,7 +1,9 @@
 // The page of one group: its lag, its members with their partitions, and who holds up a rebalance.
 
 import { chart } from './chart.js';
+import { action } from './dialog.js';
 import { h } from './dom.js';
+import { deleteGroup, resetOffsets } from './group-actions.js';
 import { groupName, groupTitle, lagSeries, stateBadge } from './groups.js';
 import { record, samples } from './history.js';
 import { Poll } from './poll.js';
@@ -9,6 +11,7 @@ import { MINOR, numbers, table, words } from './table.js';
 import { UNKNOWN, capital, plural, ranges, whole } from './text.js';
 import {
   badge,
+  brokerLink,
   card,
   empty,
   gaps,
@@ -18,6 +21,7 @@ import {
   meter,
   muted,
   partitionLink,
+  ranking,
   some,
   stats,
   topicLink,
@@ -110,10 +114,17 @@ export function groupPage(query) {
       ['Lag', whole(group.lag), 'records after the commits'],
       ['Members', whole(group.member_count), `${group.protocol} protocol`],
       ['Partitions', whole(group.partitions.length), `in ${plural(group.topics.length, 'topic')}`],
-      ['Coordinator', `Broker ${group.coordinator}`],
+      ['Coordinator', brokerLink(group.coordinator)],
     ),
     rebalanceCard(group),
-    chart(cursor, 'Lag', samples(lagSeries(id))),
+    h(
+      'div.panels',
+      ranking(
+        'Most lag',
+        group.partitions.map((it) => [partitionLink(it), it.lag]),
+      ),
+      chart(cursor, 'Lag', samples(lagSeries(id))),
+    ),
     membersCard(members, group),
     offsetsCard(offsets, group),
     gaps(group.missing),
@@ -122,6 +133,10 @@ export function groupPage(query) {
     heading(h('span.name', groupName(id)), {
       parent: [['Groups', href('groups')]],
       beside: poll.data && stateBadge(poll.data.state),
+      tools: poll.data && [
+        action('Reset offsets', () => resetOffsets(id, poll.data)),
+        action('Delete', () => deleteGroup(id, poll.data)),
+      ],
     }),
     loaded(poll, content),
   ];

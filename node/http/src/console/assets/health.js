@@ -25,6 +25,10 @@ const TROUBLES = {
 export const troubleBadge = (kind) => (kind ? badge(...TROUBLES[kind]) : badge('good', 'In sync'));
 export const troubleRank = (kind) => Object.keys(TROUBLES).reverse().indexOf(kind);
 export const BROKER_STATES = { up: ['good', 'Up'], silent: ['bad', 'Not responding'], fenced: ['bad', 'Fenced'] };
+export const brokerBadge = (it) => (it.is_disk_full ? badge('bad', 'Disk full') : badge(...BROKER_STATES[it.state]));
+/** A badge if one of these brokers has a full disk. */
+export const fullDiskBadge = (ids) =>
+  cluster.data?.brokers.some((it) => it.is_disk_full && ids.includes(it.id)) && badge('bad', 'Disk full');
 
 /** The problems of whole nodes, each as a tone, a name and a description. */
 export function nodeFindings({ brokers, quorum, missing }) {

@@ -1,7 +1,7 @@
 // The form that appears when the broker wants a login.
 
 import { logIn, session } from './api.js';
-import { toBase64 } from './bytes.js';
+import { encode, toBase64 } from './bytes.js';
 import { act, h, redraw } from './dom.js';
 import { capital } from './text.js';
 import { field, notice } from './widgets.js';
@@ -17,7 +17,7 @@ export function loginForm(done) {
     try {
       if (usesToken && /[^!-~]/.test(token.trim()))
         throw { message: 'a token has only ASCII characters, and no space' };
-      await logIn(usesToken ? `Bearer ${token.trim()}` : `Basic ${toBase64(`${user}:${password}`)}`);
+      await logIn(usesToken ? `Bearer ${token.trim()}` : `Basic ${toBase64(encode(`${user}:${password}`))}`);
       // The refusal of an expired token names no scheme.
       Object.assign(state, { usesToken, error: null });
       done();
@@ -49,7 +49,7 @@ export function loginForm(done) {
         { type: 'button', onclick: act(() => Object.assign(state, { usesToken: !usesToken, error: null })) },
         usesToken ? 'Use a password' : 'Use a token',
       ),
-      h('p.muted', 'Only this tab keeps the login, until you reload it.'),
+      h('p.muted', 'Only this tab keeps the login. It stores no password.'),
     ),
   );
 }

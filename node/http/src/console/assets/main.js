@@ -1,12 +1,14 @@
 // Shows the page that the address names, below the top bar.
 //
 // A page is a function of the address's query. It returns a `title`, a `poll` for its data and a `view`, and optionally
-// `show` for a change of tab and `close`.
+// `show` for a change of its query, `refresh` for after an action, and `close`.
 
 import { accessPage } from './access.js';
-import { session } from './api.js';
+import { logOut, session } from './api.js';
+import { brokerPage } from './broker.js';
 import { clusterPage } from './cluster.js';
-import { h, mount, redraw } from './dom.js';
+import { closeDialog, dialogView, showDialog } from './dialog.js';
+import { focusSoon, h, mount, redraw } from './dom.js';
 import { groupPage } from './group.js';
 import { groupsPage } from './groups.js';
 import { brokersBadge, cluster } from './health.js';
@@ -21,6 +23,7 @@ import { empty, heading, href } from './widgets.js';
 const SECTIONS = ['Cluster', 'Topics', 'Groups', 'Transactions', 'Access'];
 const PAGES = new Map([
   ['cluster', ['Cluster', clusterPage]],
+  ['broker', ['Cluster', brokerPage]],
   ['topics', ['Topics', topicsPage]],
   ['topic', ['Topics', topicPage]],
   ['partition', ['Topics', partitionPage]],
@@ -35,10 +38,9 @@ const notFoundPage = () => ({
 });
 
 let current = null;
-/** What gets the focus after the next drawing. */
-let focusNext = null;
 
 function closePage() {
+  closeDialog();
   current?.page.poll?.stop();
   current?.page.close?.();
   current = null;
@@ -48,10 +50,10 @@ function navigate() {
   if (session.refusal) return;
   const [, name, search] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/s);
   const query = new URLSearchParams(search);
-  // The tabs of a page share its state.
-  const id = JSON.stringify([name, [...query].filter(([it]) => it !== 'tab')]);
+  // The tabs and searches of a topic share its state.
+  const id = JSON.stringify([name, name === 'topic' ? query.get('name') : search]);
   if (id !== current?.id) {
-    if (current) focusNext = 'h1';
+    if (current) focusSoon('h1');
     closePage();
     const [section, open] = PAGES.get(name || 'cluster') ?? [null, notFoundPage];
     current = { id, section, page: open(query) };
@@ -88,7 +90,7 @@ function topBar() {
         'div.tools',
         brokersBadge(),
         principal !== 'User:ANONYMOUS' && h('span.muted.minor', principal),
-        session.hasLogin && h('button.quiet', { onclick: () => location.reload() }, 'Log out'),
+        session.hasLogin && h('button.quiet', { onclick: logOut }, 'Log out'),
         h('button.quiet.theme', {
           onclick: toggleTheme,
           title: 'Light or dark',
@@ -101,7 +103,7 @@ function topBar() {
 
 function view() {
   if (session.refusal) {
-    if (current) focusNext = 'input';
+    if (current) focusSoon('input');
     closePage();
     cluster.stop();
     cluster.data = cluster.error = null;
@@ -116,14 +118,19 @@ function view() {
       'footer.bottom',
       data && `Seedlog ${data.version} · served by broker ${data.node}`,
       time && ` · updated ${clock(time)}`,
+      data?.has_admin === false && ' · actions need the listener option admin',
     ),
+    dialogView(() => {
+      current?.page.poll?.start();
+      current?.page.refresh?.();
+    }),
   ];
 }
 
 addEventListener('hashchange', navigate);
 addEventListener('keydown', (event) => {
   const filter = document.querySelector('.filter');
-  if (event.key !== '/' || !filter || event.target.matches('input, textarea, select')) return;
+  if (event.key !== '/' || !filter || event.target.matches('input, textarea, select, dialog *')) return;
   event.preventDefault();
   filter.focus();
 });
@@ -133,7 +140,4 @@ try {
   // A browser that blocks storage follows the system's theme.
 }
 start();
-mount(document.getElementById('app'), view, () => {
-  if (focusNext) document.querySelector(focusNext)?.focus({ preventScroll: true });
-  focusNext = null;
-});
+mount(document.getElementById('app'), view, showDialog);

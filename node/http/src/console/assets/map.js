@@ -57,7 +57,11 @@ function row({ name, count, partitions }, brokers) {
       h(
         'small',
         folded
-          ? h('a.muted', { href: href('topic', { name }) }, `${partitions.length} of ${whole(count)} shown`)
+          ? h(
+              'a.muted',
+              { href: href('topic', { name, tab: 'partitions' }) },
+              `${partitions.length} of ${whole(count)} shown`,
+            )
           : muted(plural(count, 'partition')),
       ),
     ),

@@ -6,8 +6,8 @@ import { troubleBadge } from './health.js';
 import { roleName, roleOf } from './map.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table } from './table.js';
-import { capital, whole } from './text.js';
-import { badge, card, failure, gaps, heading, href, loaded, muted, stats } from './widgets.js';
+import { brokerNames, capital, whole } from './text.js';
+import { badge, brokerLink, card, failure, gaps, heading, href, loaded, muted, stats } from './widgets.js';
 
 const TONES = { leader: 'info', follower: 'good', behind: 'warn', offline: 'bad' };
 
@@ -55,7 +55,7 @@ export function partitionPage(query) {
   const poll = new Poll('partition', { query: () => ({ topic, index }) });
   const content = (data) => {
     const columns = [
-      { title: 'Broker', cell: (it) => h('strong', it.id) },
+      { title: 'Broker', cell: (it) => h('strong', brokerLink(it.id)) },
       {
         title: 'Role',
         cell: (it) => [badge(TONES[roleOf(data, it.id)], roleName(data, it.id)), h('small.muted', problem(it))],
@@ -72,12 +72,8 @@ export function partitionPage(query) {
           `epoch ${whole(data.epoch)}`,
           data.leader == null && 'bad',
         ],
-        [
-          'In sync',
-          `${data.isr.length} of ${data.replicas.length}`,
-          data.isr.length > 0 && `ISR ${data.isr.join(', ')}`,
-        ],
-        ['Eligible leaders', data.elr.join(', ') || 'None', 'outside the ISR'],
+        ['In sync', `${data.isr.length} of ${data.replicas.length}`, data.isr.length > 0 && brokerNames(data.isr)],
+        ['Eligible leaders', data.elr.length ? capital(brokerNames(data.elr)) : 'None', 'outside the ISR'],
         ['High watermark', whole(data.statuses.find((it) => it.id === data.leader)?.high_watermark), 'by the leader'],
       ),
       reasonsCard(data, name),
@@ -91,7 +87,7 @@ export function partitionPage(query) {
   };
   const parent = [
     ['Topics', href('topics')],
-    [topic, href('topic', { name: topic })],
+    [topic, href('topic', { name: topic, tab: 'partitions' })],
   ];
   const view = () => [
     heading(name, { parent, beside: poll.data && troubleBadge(poll.data.trouble) }),

@@ -1,34 +1,28 @@
-// Shows records: a line for each, which opens to its whole key, value and headers.
+// Shows records: a line for each, which opens to its whole key, value and headers. It also has the controls that the
+// tabs for records share.
 
-import { decode, hex, jsonLines } from './bytes.js';
-import { act, h } from './dom.js';
-import { contains, dateTime, size, whole } from './text.js';
-import { muted, notice } from './widgets.js';
+import { decode, encode, jsonLine, toBase64 } from './bytes.js';
+import { act, h, redraw } from './dom.js';
+import { dateTime, whole } from './text.js';
+import { FORMATS, block, preview } from './value.js';
+import { href, input, muted, notice, select } from './widgets.js';
 
-/** The most characters of a key or value in a line, and in an open record. */
-const PREVIEW_MAX = 200;
-const SHOWN_MAX = 65536;
 const HEADERS_MAX = 100;
-/** The API's tail follows at most this many partitions, and the console reads no more at once. */
-export const PARTITIONS_MAX = 64;
+const HEADER_CHARS_MAX = 4096;
 /** A list keeps records of at most this weight in all. */
 const KEPT_BYTES_MAX = 32 << 20;
 const HEADER_BYTES = 64;
 
-/** About how many bytes of memory a record of the API's format binary takes. */
-export const weigh = ({ key, value, headers }) =>
-  (headers ?? []).reduce(
+/** Decodes a record of the API's format binary. Its weight is about its memory in bytes. */
+export const decodeRecord = ({ key, value, headers = [], ...rest }) => ({
+  ...rest,
+  weight: headers.reduce(
     (sum, it) => sum + HEADER_BYTES + it.name.length + (it.value?.length ?? 0),
     (key?.length ?? 0) + (value?.length ?? 0),
-  );
-
-/** Decodes a record of the API's format binary. */
-export const decodeRecord = (it) => ({
-  ...it,
-  weight: weigh(it),
-  key: decode(it.key),
-  value: decode(it.value),
-  headers: (it.headers ?? []).map(({ name, value }) => ({ name, value: decode(value) })),
+  ),
+  key: decode(key),
+  value: decode(value),
+  headers: headers.map(({ name, value }) => ({ name, value: decode(value) })),
 });
 
 /** The first records that fit into a list of `most`, and at least one. */
@@ -37,67 +31,76 @@ export function fitting(records, most) {
   return records.slice(0, most).filter((it, nth) => (bytes += it.weight) <= KEPT_BYTES_MAX || !nth);
 }
 
-/** The record remembers the answer, because the tail asks again at each drawing. */
-export function passes(record, filter) {
-  if (filter && record.filter !== filter) {
-    const { key, value, headers } = record;
-    const texts = [key?.text, value?.text, ...headers.flatMap((it) => [it.name, it.value?.text])];
-    Object.assign(record, { filter, isMatch: texts.some((it) => it != null && contains(it, filter)) });
-  }
-  return !filter || record.isMatch;
+export const partitionField = (form, count, placeholder = 'All') =>
+  input('Partition', form, 'partition', { class: 'short', type: 'number', min: 0, max: count - 1, placeholder });
+
+export const filterField = (form) =>
+  input('Filter', form, 'filter', { class: 'filter', type: 'search', placeholder: 'Text, or user.id = 12' });
+
+export const isolationField = (form) => input('Uncommitted too', form, 'uncommitted', { type: 'checkbox' });
+
+export const isolationOf = (query) => (query.has('uncommitted') ? 'read_uncommitted' : 'read_committed');
+
+/** Puts a form's values into the address. `reopen` runs if the address has them already. */
+export function goTo(values, reopen) {
+  const to = href('topic', Object.fromEntries(Object.entries(values).filter(([, it]) => it)));
+  if (location.hash === to) reopen();
+  else location.hash = to;
 }
 
-/** The partitions that the viewer has chosen: one, or as many as possible. */
-export const chosen = (all, index) =>
-  index === '' ? all.slice(0, PARTITIONS_MAX) : all.filter((it) => it.index === Number(index));
+export const heldNotice = (query, partitions) =>
+  !query.has('uncommitted') &&
+  partitions.some((it) => it.stable != null && it.stable !== it.end) &&
+  notice('plain', 'An open transaction hides the newest records. Choose “Uncommitted too” to see them.');
 
-export const partitionBox = (props, count) =>
-  h('input.short', {
-    type: 'number',
-    min: 0,
-    max: count - 1,
-    placeholder: count > PARTITIONS_MAX ? `0–${PARTITIONS_MAX - 1}` : 'All',
-    ...props,
-  });
+export function download(name, records) {
+  const url = URL.createObjectURL(new Blob(records.map(jsonLine), { type: 'application/x-ndjson' }));
+  Object.assign(document.createElement('a'), { href: url, download: `${name}.jsonl` }).click();
+  setTimeout(() => URL.revokeObjectURL(url), 60000);
+}
 
-export const partitionsNotice = (index, count) =>
-  index === '' &&
-  count > PARTITIONS_MAX &&
-  notice(
-    'plain',
-    `This reads the first ${PARTITIONS_MAX} of ${whole(count)} partitions. Enter a partition to read another.`,
+/** A page that came over plain HTTP has no navigator.clipboard. */
+function copy(text) {
+  const write = (event) => {
+    event.clipboardData.setData('text/plain', text);
+    event.preventDefault();
+  };
+  document.addEventListener('copy', write);
+  const isCopied = document.execCommand('copy');
+  document.removeEventListener('copy', write);
+  return isCopied;
+}
+
+function buttons(it, { resend }) {
+  const { topic, partition, offset, value } = it;
+  const end = BigInt(offset) + 1n;
+  const link = new URL(href('topic', { name: topic, partition, start: offset, end, uncommitted: true }), location);
+  const button = (text, onclick) => h('button.small', { onclick: act(onclick) }, text);
+  const copying = (what, text) =>
+    button(`Copy ${what}`, () => {
+      it.status = copy(text()) ? `Copied the ${what}` : 'The browser has refused to copy';
+      setTimeout(() => redraw((it.status = null)), 3000);
+    });
+  return h(
+    'div.record-tools',
+    value && copying(value.text == null ? 'value as base64' : 'value', () => value.text ?? toBase64(value.bytes)),
+    copying('record', () => jsonLine(it)),
+    copying('link', () => link.href),
+    button('Download', () => download(`${topic}-${partition}-${offset}`, [it])),
+    resend && button('Edit and send', () => resend(it)),
+    h('span.muted', { role: 'status' }, it.status),
   );
-
-function preview(data, most = PREVIEW_MAX) {
-  if (!data?.size) return h('span.muted', h('i', data ? 'empty' : 'null'));
-  if (data.text == null) return [muted('hex '), hex(data.bytes.subarray(0, most / 3)), data.size > most / 3 && '…'];
-  return [data.text.slice(0, most), data.text.length > most && '…'];
 }
 
-function block(title, data) {
-  const fits = data?.text && data.text.length <= SHOWN_MAX;
-  const json = fits && jsonLines(data.text);
-  const kind = !data ? '' : `${json ? 'JSON' : data.text == null ? 'binary' : 'text'} · ${size(data.size)}`;
-  const text = data?.text && data.text.slice(0, SHOWN_MAX) + (fits ? '' : '…');
-  const lines = json || (text ? text.split('\n') : [preview(data, SHOWN_MAX)]);
-  return [
-    h('h3', title, ' ', muted(kind)),
-    h(
-      'pre',
-      lines.map((it, nth) => [nth > 0 && h('br'), it]),
-    ),
-  ];
-}
-
-function body({ key, value, headers }) {
-  const name = (text) => h('strong', preview({ size: text.length, text }));
-  const header = (it) => h('div', name(it.name), ': ', preview(it.value, SHOWN_MAX / 16));
+function body({ key, value, headers }, display) {
+  const shown = (data) => preview(data, 'auto', HEADER_CHARS_MAX);
+  const header = (it) => h('div', h('strong', preview({ bytes: encode(it.name) }, 'text')), ': ', shown(it.value));
   return h(
     'div.record-body',
-    h('div', block('Value', value)),
+    h('div', block('Value', value, display.values)),
     h(
       'div',
-      block('Key', key),
+      block('Key', key, display.keys),
       headers.length > 0 && [
         h('h3', 'Headers ', muted(whole(headers.length))),
         h('pre', headers.slice(0, HEADERS_MAX).map(header), headers.length > HEADERS_MAX && '…'),
@@ -106,26 +109,35 @@ function body({ key, value, headers }) {
   );
 }
 
-function row(it) {
-  const time = dateTime(it.timestamp);
+function row(it, display) {
+  // The views stay the same objects, so that a drawing skips them and a fold stays as the viewer has set it.
+  const formats = `${display.keys} ${display.values}`;
+  if (it.views?.formats !== formats) it.views = { formats };
+  it.views.line ??= h(
+    'summary',
+    h('span.muted', dateTime(Number(it.timestamp))),
+    h('span.number', it.partition),
+    h('span.number', { class: it.offset > 1e9 && 'long', title: it.offset }, whole(it.offset)),
+    h('span.key', preview(it.key, display.keys)),
+    h('span.value', preview(it.value, display.values)),
+  );
   return h(
     'details.record',
-    { key: `${it.partition} ${it.offset}`, ontoggle: act((event) => (it.body = event.target.open && body(it))) },
-    h(
-      'summary',
-      h('span.muted', time),
-      h('span.number', it.partition),
-      h('span.number', whole(it.offset)),
-      h('span.key', preview(it.key)),
-      h('span.value', preview(it.value)),
-    ),
-    it.body,
+    { key: `${it.partition} ${it.offset}`, open: it.isOpen, ontoggle: act((event) => (it.isOpen = event.target.open)) },
+    it.views.line,
+    it.isOpen && [buttons(it, display), (it.views.body ??= body(it, display))],
   );
 }
 
-export const recordList = (records) =>
+/** `display` has the formats of `keys` and `values`, and optionally a function that can `resend` a record. */
+export const recordList = (records, display, status) =>
   h(
     'div.records',
+    h(
+      'div.record-bar',
+      status,
+      h('div.tools', select('Keys as', display, 'keys', FORMATS), select('Values as', display, 'values', FORMATS)),
+    ),
     h(
       'div.record-titles',
       h('span', 'Time'),
@@ -134,5 +146,5 @@ export const recordList = (records) =>
       h('span.key', 'Key'),
       h('span.value', 'Value'),
     ),
-    records.map(row),
+    records.map((it) => row(it, display)),
   );

@@ -1,90 +1,102 @@
-// The form that sends one record. It is the only change that the console makes.
+// The form that sends one record: a new one, or an edited copy of one that was read.
 
-import { json, topicPath } from './api.js';
-import { toBase64 } from './bytes.js';
-import { act, bind, h, redraw } from './dom.js';
-import { capital, whole } from './text.js';
-import { card, field } from './widgets.js';
+import { isDenied, sendJson, topicPath } from './api.js';
+import { encode, fromHex, hex, toBase64 } from './bytes.js';
+import { act, h, redraw } from './dom.js';
+import { capital, escapeHidden, whole } from './text.js';
+import { card, input, select } from './widgets.js';
 
-function parseHeader(line) {
+const ENCODINGS = { text: 'Text', hex: 'Hex' };
+
+/** A text box would change a CR, and a one-line box any control character. */
+const encodingOf = (data, unsafe) => (data && (data.text == null || unsafe.test(data.text)) ? 'hex' : 'text');
+const typed = (data, encoding) => (!data ? '' : encoding === 'hex' ? hex(data.bytes) : data.text);
+const toField = (text, encoding) => toBase64(encoding === 'hex' ? fromHex(text) : encode(text));
+const headerLine = ({ name, value }) => escapeHidden(`${name}: ${value?.text ?? hex(value?.bytes ?? [])}`);
+
+/** A line that the viewer has not changed keeps the bytes of its header. */
+function parseHeader(line, originals) {
+  const nth = originals.findIndex((it) => headerLine(it) === line);
+  if (nth >= 0)
+    return originals.splice(nth, 1).map(({ name, value }) => ({ name, value: value && toBase64(value.bytes) }));
   const colon = line.indexOf(':');
   if (colon < 1) throw { message: 'write each header as name: value' };
-  return { name: line.slice(0, colon).trim(), value: toBase64(line.slice(colon + 1).trimStart()) };
+  return { name: line.slice(0, colon).trim(), value: toField(line.slice(colon + 1).trimStart()) };
 }
 
-const recordOf = (form) => ({
-  key: form.key ? toBase64(form.key) : null,
-  value: form.isNull ? null : toBase64(form.value),
-  partition: form.partition ? Number(form.partition) : null,
-  headers: form.headers
-    .split('\n')
-    .filter((it) => it.trim())
-    .map(parseHeader),
-});
+function formOf({ key, value, headers = [], partition }) {
+  const [keyAs, valueAs] = [encodingOf(key, /\p{Cc}/u), encodingOf(value, /[\0-\x08\r]/)];
+  return {
+    key: typed(key, keyAs),
+    keyAs,
+    hasEmptyKey: key?.bytes.length === 0,
+    value: typed(value, valueAs),
+    valueAs,
+    isNull: value === null,
+    headers: headers.map(headerLine).join('\n'),
+    originals: headers,
+    to: String(partition ?? ''),
+  };
+}
 
-/** Returns the form's view, which takes the number of partitions. */
-export function sendForm(topic) {
-  const form = { key: '', value: '', headers: '', partition: '', isNull: false };
+function recordOf(form) {
+  const originals = [...form.originals];
+  const lines = form.headers.split('\n').filter((it) => it.trim());
+  return {
+    key: form.key || form.hasEmptyKey ? toField(form.key, form.keyAs) : null,
+    value: form.isNull ? null : toField(form.value, form.valueAs),
+    partition: form.to || null,
+    headers: lines.flatMap((it) => parseHeader(it, originals)),
+  };
+}
+
+/** Returns the form's `view`, which takes the number of partitions. `sent` runs after a record is written. */
+export function sendForm(topic, sent, record = {}) {
+  const form = formOf(record);
   let [outcome, isBusy] = [null, false];
 
   async function send() {
     if (isBusy) return;
     [outcome, isBusy] = [['muted', 'Sending…'], true];
     try {
-      const headers = { 'Content-Type': 'application/vnd.kafka.binary.v2+json' };
-      const { offsets } = await json(
-        topicPath(topic),
-        {},
-        { method: 'POST', headers, body: JSON.stringify({ records: [recordOf(form)] }) },
-      );
+      const type = 'application/vnd.kafka.binary.v2+json';
+      const { offsets } = await sendJson(topicPath(topic), { records: [recordOf(form)] }, { type });
       outcome = ['good', `Written to partition ${offsets[0].partition} at offset ${whole(offsets[0].offset)}`];
+      sent();
     } catch (error) {
-      outcome = ['bad', capital(error.message) + (error.isUnanswered ? '; the record may have been written' : '')];
+      const advice = isDenied(error) ? `; this needs the right WRITE on topic ${topic}` : '';
+      outcome = ['bad', capital(error.message) + (error.isUnanswered ? '; the record may have been written' : advice)];
     }
     isBusy = false;
     redraw();
   }
 
-  const onchange = act((event) => (form.isNull = event.target.checked));
   return (count) =>
     card(
       'Send a record',
       null,
       h(
         'form.send',
-        { onsubmit: act(send) },
-        field(
-          'Value',
-          h('textarea', {
-            rows: 5,
-            spellcheck: 'false',
-            disabled: form.isNull,
-            placeholder: 'Text or JSON, sent as typed',
-            ...bind(form, 'value'),
-          }),
-        ),
+        { key: record.offset, onsubmit: act(send) },
+        input('Value', form, 'value', { rows: 5, disabled: form.isNull, placeholder: 'Text or JSON, sent as typed' }),
         h(
           'div.send-more',
-          field('Key', h('input', { spellcheck: 'false', placeholder: 'None', ...bind(form, 'key') })),
-          field(
-            'Partition',
-            h('input.short', {
-              type: 'number',
-              min: 0,
-              max: count - 1,
-              placeholder: 'By key',
-              ...bind(form, 'partition'),
-            }),
-          ),
-          field(
-            'Headers',
-            h('textarea', { rows: 2, spellcheck: 'false', placeholder: 'name: value', ...bind(form, 'headers') }),
-          ),
+          input('Key', form, 'key', { placeholder: form.hasEmptyKey ? 'Empty' : 'None' }),
+          input('Partition', form, 'to', {
+            class: 'short',
+            type: 'number',
+            min: 0,
+            max: count - 1,
+            placeholder: 'By key',
+          }),
+          input('Headers', form, 'headers', { rows: 2, placeholder: 'name: value' }),
         ),
         h(
           'footer',
           h('button.primary', 'Send'),
-          h('label.check', h('input', { type: 'checkbox', checked: form.isNull, onchange }), 'Null value (tombstone)'),
+          select('Value is', form, 'valueAs', ENCODINGS),
+          select('Key is', form, 'keyAs', ENCODINGS),
+          input('Null value (tombstone)', form, 'isNull', { type: 'checkbox' }),
           h('span.outcome', { role: 'status', class: outcome?.[0] }, outcome?.[1]),
         ),
       ),

@@ -37,7 +37,7 @@ const classOf = (column) =>
   [column.isNumber && 'number', column.isMinor && 'minor', column.class].filter(Boolean).join(' ');
 
 function header(state, column) {
-  const isSorted = state.sort === column.title;
+  const isSorted = column.sort && state.sort === column.title;
   const onclick = act(() => {
     Object.assign(state, {
       sort: column.title,
@@ -49,7 +49,7 @@ function header(state, column) {
   return h(
     'th',
     { scope: 'col', class: classOf(column), 'aria-sort': order },
-    column.sort ? h('button', { onclick }, column.title) : column.title,
+    column.sort ? h('button', { onclick }, column.title) : (column.title ?? h('span', { 'aria-label': 'Actions' })),
   );
 }
 
@@ -62,7 +62,7 @@ export function table(state, columns, rows, key, whenEmpty) {
   const page = Math.min(state.page ?? 0, Math.ceil(rows.length / PAGE_SIZE) - 1);
   const all = sorted(
     rows,
-    columns.find((it) => it.title === state.sort),
+    columns.find((it) => it.sort && it.title === state.sort),
     state.isDescending,
   );
   const row = (it) =>

@@ -1,20 +1,23 @@
 // The tab that follows a topic. It reads server-sent events through fetch(), because EventSource cannot log in.
 
-import { request, topicPath } from './api.js';
-import { act, bind, h, redraw } from './dom.js';
+import { parseExactly, request, topicPath } from './api.js';
+import { act, h, redraw } from './dom.js';
 import {
-  PARTITIONS_MAX,
-  chosen,
   decodeRecord,
+  filterField,
   fitting,
-  partitionBox,
-  partitionsNotice,
-  passes,
+  goTo,
+  heldNotice,
+  isolationField,
+  isolationOf,
+  partitionField,
   recordList,
 } from './record-list.js';
 import { plural, whole } from './text.js';
-import { badge, empty, failure, field, filterBox, muted, notice } from './widgets.js';
+import { badge, empty, failure, muted, notice } from './widgets.js';
 
+/** The API's tail follows at most this many partitions. */
+const PARTITIONS_MAX = 64;
 const KEPT_MAX = 100;
 const RETRY_MS = 1000;
 const RETRIABLE = [429, 50003];
@@ -43,9 +46,10 @@ async function* events(response) {
 /** After a truncation, new records take the offsets of the lost ones. */
 function noteGap(tail, gap) {
   tail.gap = gap;
-  if (gap.to >= gap.from) return;
-  tail.offsets[gap.partition] = gap.to - 1;
-  tail.records = tail.records.filter((it) => it.partition !== gap.partition || it.offset < gap.to);
+  const to = BigInt(gap.to);
+  if (to >= BigInt(gap.from)) return;
+  tail.offsets[gap.partition] = to - 1n;
+  tail.records = tail.records.filter((it) => it.partition !== gap.partition || BigInt(it.offset) < to);
 }
 
 let timer = null;
@@ -59,15 +63,14 @@ function drawSoon() {
 
 function take(it, { event, data, id }) {
   if (event === 'failure') throw { ...JSON.parse(data), isFinal: !RETRIABLE.includes(JSON.parse(data).error_code) };
-  if (event === 'gap') noteGap(it, JSON.parse(data));
+  if (event === 'gap') noteGap(it, parseExactly(data));
   else if (data) {
-    const record = JSON.parse(data);
+    const record = parseExactly(data);
     // A stream that resumes may repeat its last records.
-    if (record.offset > (it.offsets[record.partition] ?? -1)) {
-      it.offsets[record.partition] = record.offset;
+    if (BigInt(record.offset) > (it.offsets[record.partition] ?? -1)) {
+      it.offsets[record.partition] = BigInt(record.offset);
       it.count++;
-      const decoded = decodeRecord(record);
-      if (passes(decoded, it.form.filter)) it.records = fitting([decoded, ...it.records], KEPT_MAX);
+      it.records = fitting([decodeRecord(record), ...it.records], KEPT_MAX);
     }
   }
   it.lastId = id ?? it.lastId;
@@ -81,7 +84,7 @@ async function follow(it) {
       const headers = it.lastId ? { 'Last-Event-ID': it.lastId } : {};
       const response = await request(
         `${topicPath(it.topic)}/events`,
-        { format: 'binary', partitions: it.indexes },
+        { format: 'binary', partitions: it.indexes, filter: it.query.get('filter'), isolation: isolationOf(it.query) },
         { headers, signal },
       );
       Object.assign(it, { state: 'live', error: null });
@@ -100,18 +103,17 @@ async function follow(it) {
   }
 }
 
-export function tailTab(topic, partitions) {
-  const form = { partition: '', filter: '' };
+export function tailTab(topic, display, partitionCount) {
+  const form = {};
   let tail = null;
 
-  function open() {
+  function open(query = tail.query) {
     close();
-    const all = partitions();
-    const first = chosen(all, '')
-      .map((it) => it.index)
-      .join();
-    const indexes = form.partition || (all.length > PARTITIONS_MAX ? first : null);
-    tail = { topic, form, indexes, records: [], offsets: {}, count: 0 };
+    Object.assign(form, { partition: query.get('partition') ?? '', filter: query.get('filter') ?? '' });
+    form.uncommitted = query.has('uncommitted');
+    const isCut = !form.partition && partitionCount() > PARTITIONS_MAX;
+    const indexes = isCut ? [...Array(PARTITIONS_MAX).keys()].join() : form.partition || null;
+    tail = { topic, query, indexes, isCut, records: [], offsets: {}, count: 0 };
     follow(tail);
   }
 
@@ -120,35 +122,42 @@ export function tailTab(topic, partitions) {
     if (tail) tail.state = 'paused';
   }
 
-  function results() {
-    const shown = tail.records.filter((it) => passes(it, form.filter));
-    if (shown.length) return [tail.error && notice('warn', tail.error.message), recordList(shown)];
-    if (tail.error) return failure(tail.error);
-    return empty(
-      form.filter ? 'No new record matches the filter yet' : 'Waiting for records',
-      'New records appear here once they are committed.',
-    );
+  function results(isHeld) {
+    const { records, error, query } = tail;
+    if (records.length) return [error && notice('warn', error.message), recordList(records, display)];
+    if (error) return failure(error);
+    const title = query.has('filter') ? 'No new record matches the filter yet' : 'Waiting for records';
+    return empty(isHeld ? 'Waiting for the transaction to end' : title);
   }
 
-  function view(data) {
-    const { state, count, gap } = tail;
-    const toggle = { paused: ['Resume', () => follow(tail)], failed: ['Start again', open] }[state] ?? ['Pause', close];
+  function view({ partitions }) {
+    const { state, count, gap, query } = tail;
+    const toggle = { paused: ['Resume', () => follow(tail)], failed: ['Start again', () => open()] }[state] ?? [
+      'Pause',
+      close,
+    ];
+    const held = heldNotice(query, partitions);
     return h(
       'section.card',
       h(
-        'div.controls',
-        field('Partition', partitionBox({ ...bind(form, 'partition'), onchange: act(open) }, data.partitions.length)),
-        field('Filter', filterBox(form, 'Text in a key, value or header')),
-        h('button', { onclick: act(toggle[1]) }, toggle[0]),
+        'form.controls',
+        { onsubmit: act(() => goTo({ name: topic, tab: 'tail', ...form }, open)) },
+        filterField(form),
+        partitionField(form, partitions.length, partitions.length > PARTITIONS_MAX ? `0–${PARTITIONS_MAX - 1}` : 'All'),
+        isolationField(form),
+        h('button.primary', 'Apply'),
+        h('button', { type: 'button', onclick: act(toggle[1]) }, toggle[0]),
         h('span.tools', muted(`${plural(count, 'record')} received`), badge(...STATES[state])),
       ),
-      partitionsNotice(form.partition, data.partitions.length),
+      tail.isCut &&
+        notice('plain', `The tail follows only the first ${PARTITIONS_MAX} partitions. Enter another to follow it.`),
+      held,
       gap &&
         notice(
           'warn',
           `Partition ${gap.partition} no longer has offset ${whole(gap.from)}, so the tail went on at ${whole(gap.to)}.`,
         ),
-      results(),
+      results(held),
     );
   }
   return { open, close, view };

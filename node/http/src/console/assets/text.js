@@ -49,6 +49,18 @@ export function dateTime(ms) {
 
 export const clock = (ms) => dateTime(ms).slice(11, 19);
 
+const DATE = /^\d{4}-\d\d-\d\d/;
+
+/** A typed position as the API takes it. A time without a zone is local, like the times that the console shows. */
+export function toPosition(typed) {
+  const text = typed.trim();
+  const time = DATE.test(text) && new Date(text.length > 10 ? text.replace(' ', 'T') : `${text}T00:00`);
+  return time >= 0 && time ? time.toISOString() : text.replaceAll(',', '');
+}
+
+export const fromPosition = (text) => (DATE.test(text) ? dateTime(Date.parse(text) || -1).replace(/\.000$/, '') : text);
+export const brokerNames = (ids) => `${ids.length > 1 ? 'brokers' : 'broker'} ${ids.join(', ')}`;
+
 /** Sorted numbers as ranges, such as "0–3, 7". Those beyond the first ranges are only counted. */
 export function ranges(numbers) {
   const runs = [];

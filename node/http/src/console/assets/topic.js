@@ -1,8 +1,11 @@
-// The page of one topic. Its tabs show the partitions, the records, the live tail and the configs.
+// The page of one topic. Its tabs show the records, the live tail, the partitions, the consumers and the configs.
 
 import { chart } from './chart.js';
-import { act, h } from './dom.js';
-import { troubleBadge, troubleRank } from './health.js';
+import { configsCard } from './configs.js';
+import { action } from './dialog.js';
+import { act, focusSoon, h } from './dom.js';
+import { groupList } from './groups.js';
+import { fullDiskBadge, troubleBadge, troubleRank } from './health.js';
 import { latest, rates, record, samples } from './history.js';
 import { legend, replicas } from './map.js';
 import { Poll } from './poll.js';
@@ -10,34 +13,30 @@ import { recordsTab } from './records.js';
 import { sendForm } from './send.js';
 import { MINOR, numbers, table, words } from './table.js';
 import { tailTab } from './tail.js';
-import { UNKNOWN, compact, contains, distance, duration, size, total, whole } from './text.js';
+import { compact, distance, duration, size, total, whole } from './text.js';
+import { deleteTopic, editConfig, growTopic, trimTopic } from './topic-actions.js';
 import { endSeries } from './topics.js';
-import {
-  badge,
-  card,
-  empty,
-  failure,
-  filterBox,
-  gaps,
-  heading,
-  href,
-  loaded,
-  muted,
-  partitionHref,
-  stats,
-} from './widgets.js';
+import { card, gaps, heading, href, loaded, partitionLink, ranking, stats } from './widgets.js';
 
-const TABS = { partitions: 'Partitions', records: 'Records', tail: 'Live tail', configs: 'Configs' };
+const TABS = {
+  records: 'Records',
+  tail: 'Live tail',
+  partitions: 'Partitions',
+  groups: 'Consumers',
+  configs: 'Configs',
+};
 
 const sum = (partitions, name) => total(partitions.map((it) => it[name]));
 const asNumber = (value) => (value == null ? null : Number(value));
 
 function partitionsTab(name) {
   const [state, rate, stored] = [{ sort: 'Partition' }, {}, {}];
-  const link = (it) => h('a', { href: partitionHref(name, it.index) }, `${name}/${it.index}`);
+  const link = (it) => partitionLink({ topic: name, index: it.index });
   const columns = [
     words('Partition', (it) => String(it.index), { cell: link, class: 'name' }),
-    words('State', (it) => String(troubleRank(it.trouble) + 1), { cell: (it) => troubleBadge(it.trouble) }),
+    words('State', (it) => String(troubleRank(it.trouble) + 1), {
+      cell: (it) => (!it.trouble && fullDiskBadge(it.replicas)) || troubleBadge(it.trouble),
+    }),
     { title: 'Replicas', cell: replicas },
     numbers('Start', (it) => it.start, whole, MINOR),
     numbers('Last stable', (it) => it.stable, whole, MINOR),
@@ -46,7 +45,11 @@ function partitionsTab(name) {
   ];
   const view = ({ partitions }) => [
     h(
-      'div.columns.even',
+      'div.panels',
+      ranking(
+        'Most records',
+        partitions.map((it) => [link(it), distance(it.start, it.end)]),
+      ),
       chart(rate, 'Records per second', rates(endSeries(name))),
       chart(stored, 'Size', samples(`size of ${name}`), size, 1024),
     ),
@@ -56,37 +59,6 @@ function partitionsTab(name) {
       table(state, columns, partitions, (it) => it.index),
     ),
   ];
-  return { view };
-}
-
-/** A config's value in a readable unit, if it has one. */
-function inUnits({ name, value }) {
-  if (!(Number(value) >= 1024) || Number(value) > Number.MAX_SAFE_INTEGER) return null;
-  return name.endsWith('.ms') ? duration(Number(value)) : name.endsWith('.bytes') ? size(Number(value)) : null;
-}
-
-function configsTab() {
-  const state = { filter: '' };
-  const columns = [
-    words('Name', (it) => it.name, { class: 'mono name' }),
-    {
-      title: 'Value',
-      cell: (it) => [h('span.mono.name', it.value ?? UNKNOWN), ' ', inUnits(it) && muted(`(${inUnits(it)})`)],
-    },
-    words('Source', (it) => it.source, {
-      cell: (it) => (it.source === 'default' ? muted('default') : badge('info', it.source)),
-    }),
-  ];
-  const view = ({ configs, missing }) => {
-    if (!configs) return card('Configs', null, failure(missing.configs));
-    const rows = configs.filter((it) => contains(it.name, state.filter));
-    rows.sort((a, b) => (b.source === 'topic') - (a.source === 'topic'));
-    return card(
-      'Configs',
-      filterBox(state, 'Filter configs'),
-      table(state, columns, rows, (it) => it.name, empty('No config matches the filter')),
-    );
-  };
   return { view };
 }
 
@@ -113,28 +85,30 @@ function figures(name, { partitions, configs }) {
   );
 }
 
-export function topicPage(query) {
-  const name = query.get('name') ?? '';
-  const received = ({ partitions }, time) => {
+export function topicPage(first) {
+  const name = first.get('name') ?? '';
+  const received = ({ partitions, is_internal }, time) => {
     record(endSeries(name), time, sum(partitions, 'end'));
     record(`size of ${name}`, time, asNumber(sum(partitions, 'bytes')));
+    display.resend = !is_internal && compose;
     if (!isOpen) openTab();
   };
   const poll = new Poll('topic', { query: () => ({ name }), received });
-  const partitions = () => poll.data?.partitions ?? [];
+  const count = () => poll.data.partitions.length;
+  const [display, groups] = [{ keys: 'auto', values: 'auto' }, groupList(name)];
   const tabs = {
+    records: recordsTab(name, display),
+    tail: tailTab(name, display, count),
     partitions: partitionsTab(name),
-    records: recordsTab(name),
-    tail: tailTab(name, partitions),
-    configs: configsTab(),
+    groups: { open: () => groups.poll.start(), close: () => groups.poll.stop(), view: groups.view },
+    configs: { view: configsCard((config) => editConfig(name, config)) },
   };
-  const form = sendForm(name);
-  let [current, isOpen, isSending] = [null, false, false];
+  let [current, query, isOpen, form] = [null, null, false, null];
 
   /** A tab reads records only once the partitions are known. */
   function openTab() {
     isOpen = poll.data != null;
-    if (isOpen) tabs[current].open?.();
+    if (isOpen) tabs[current].open?.(query);
   }
   function close() {
     tabs[current]?.close?.();
@@ -142,23 +116,32 @@ export function topicPage(query) {
   }
   function show(to) {
     close();
-    current = Object.hasOwn(TABS, to.get('tab')) ? to.get('tab') : 'partitions';
+    [current, query] = [Object.hasOwn(TABS, to.get('tab')) ? to.get('tab') : 'records', to];
     openTab();
+  }
+  const refresh = () => isOpen && tabs[current].refresh?.();
+  function compose(original) {
+    form = sendForm(name, refresh, original);
+    focusSoon('.send textarea', false);
   }
   const tab = ([id, text]) =>
     h('a', { href: href('topic', { name, tab: id }), 'aria-current': id === current && 'page' }, text);
   const content = (data) => [
-    isSending && form(data.partitions.length),
+    form?.(count()),
     figures(name, data),
     h('nav.tabs', { 'aria-label': 'Views of the topic' }, Object.entries(TABS).map(tab)),
     h('div.stack', { key: current }, tabs[current].view(data)),
     gaps(data.missing, current === 'configs' ? ['configs'] : []),
   ];
   const view = () => {
-    const onclick = act(() => (isSending = !isSending));
-    const tools =
-      poll.data?.is_internal === false && h('button', { onclick, 'aria-expanded': String(isSending) }, 'Send a record');
+    const onclick = act(() => (form ? (form = null) : compose()));
+    const tools = poll.data?.is_internal === false && [
+      h('button', { onclick, 'aria-expanded': String(form != null) }, 'Send a record'),
+      action('Add partitions', () => growTopic(name, count())),
+      action('Trim', () => trimTopic(name)),
+      action('Delete', () => deleteTopic(name)),
+    ];
     return [heading(name, { parent: [['Topics', href('topics')]], tools }), loaded(poll, content)];
   };
-  return { title: name, poll, view, show, close };
+  return { title: name, poll, view, show, close, refresh };
 }

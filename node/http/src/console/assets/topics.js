@@ -1,21 +1,27 @@
 // The page that lists the topics.
 
 import { chart, sparkline } from './chart.js';
-import { act, h } from './dom.js';
+import { action } from './dialog.js';
+import { h } from './dom.js';
+import { fullDiskBadge } from './health.js';
 import { latest, rates, record, recordTrend } from './history.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
 import { compact, contains, distance, plural, size, total, whole } from './text.js';
-import { badge, card, empty, filterBox, gaps, heading, loaded, topicLink } from './widgets.js';
+import { createTopic } from './topic-actions.js';
+import { badge, card, empty, filterBox, gaps, heading, input, loaded, ranking, topicLink } from './widgets.js';
 
 export const endSeries = (topic) => `end of ${topic}`;
 const ALL = 'ends';
 /** The topics in the last sample of ALL. */
 let names = null;
 
-function health({ offline, out_of_sync }) {
+function health({ offline, out_of_sync, brokers }) {
   if (offline) return badge('bad', `${whole(offline)} offline`);
-  return out_of_sync ? badge('warn', `${whole(out_of_sync)} out of sync`) : badge('good', 'In sync');
+  return (
+    fullDiskBadge(brokers) ||
+    (out_of_sync ? badge('warn', `${whole(out_of_sync)} out of sync`) : badge('good', 'In sync'))
+  );
 }
 
 const COLUMNS = [
@@ -45,9 +51,9 @@ export function topicsPage() {
   const poll = new Poll('topics', { received });
   const content = ({ topics, missing }) => {
     const rows = topics.filter((it) => (state.showsInternal || !it.is_internal) && contains(it.name, state.filter));
-    const onchange = act((event) => (state.showsInternal = event.target.checked));
+    const sizes = topics.filter((it) => !it.is_internal).map((it) => [topicLink(it.name), it.bytes]);
     const tools = [
-      h('label.check', h('input', { type: 'checkbox', checked: state.showsInternal, onchange }), 'Internal topics'),
+      input('Internal topics', state, 'showsInternal', { type: 'checkbox' }),
       filterBox(state, 'Filter topics', () => (state.page = 0)),
     ];
     const none = state.filter
@@ -58,7 +64,11 @@ export function topicsPage() {
           '.',
         ]);
     return [
-      chart(cursor, 'Records per second, all topics', rates(ALL)),
+      h(
+        'div.panels',
+        ranking('Largest topics', sizes, size),
+        chart(cursor, 'Records per second, all topics', rates(ALL)),
+      ),
       card(
         plural(rows.length, 'topic'),
         tools,
@@ -67,5 +77,9 @@ export function topicsPage() {
       gaps(missing),
     ];
   };
-  return { title: 'Topics', poll, view: () => [heading('Topics'), loaded(poll, content)] };
+  return {
+    title: 'Topics',
+    poll,
+    view: () => [heading('Topics', { tools: action('Create a topic', createTopic) }), loaded(poll, content)],
+  };
 }

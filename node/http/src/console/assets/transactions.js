@@ -1,10 +1,13 @@
 // The page of the open transactions.
 
+import { action, admin, openDialog } from './dialog.js';
+import { h } from './dom.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
 import { duration, plural } from './text.js';
 import {
   badge,
+  brokerLink,
   card,
   empty,
   filterBox,
@@ -15,9 +18,19 @@ import {
   meter,
   partitionLink,
   some,
+  unknownList,
 } from './widgets.js';
 
 const used = (it) => it.age_ms / it.timeout_ms;
+
+const abort = ({ id }) =>
+  openDialog({
+    title: `Abort the transaction of ${id}`,
+    button: 'Abort',
+    confirm: id,
+    content: () => h('p', 'This fences the producer. Consumers with read_committed skip what it has not committed.'),
+    run: () => admin('transactions:abort', { transactional_id: id }).then(() => `Aborted the transaction of ${id}`),
+  });
 
 const COLUMNS = [
   words('Transactional id', (it) => it.id, { class: 'name' }),
@@ -28,10 +41,11 @@ const COLUMNS = [
   { title: 'Partitions', cell: (it) => some(it.partitions.map(partitionLink), 8, it.partition_count) },
   numbers('Producer id', (it) => it.producer_id, String, MINOR),
   numbers('Epoch', (it) => it.epoch, String, MINOR),
-  numbers('Coordinator', (it) => it.coordinator, String, MINOR),
+  numbers('Coordinator', (it) => it.coordinator, brokerLink, MINOR),
   numbers('Open for', (it) => it.age_ms, duration),
   numbers('Timeout', (it) => it.timeout_ms, duration, MINOR),
   { title: 'Time used', class: 'trend', isMinor: true, cell: (it) => meter(used(it), used(it) > 0.75 && 'warn') },
+  { isNumber: true, cell: (it) => it.state === 'Ongoing' && action('Abort', () => abort(it), `Abort ${it.id}`) },
 ];
 
 export function transactionsPage(query) {
@@ -42,6 +56,7 @@ export function transactionsPage(query) {
     poll.soon();
   };
   const content = ({ transactions, left_out, missing }) => {
+    const unknown = !transactions.length && unknownList(missing.transactions);
     const none = state.filter
       ? empty('No open transaction matches the filter')
       : empty(
@@ -51,10 +66,10 @@ export function transactionsPage(query) {
     return [
       gaps(missing),
       card(
-        plural(transactions.length + left_out, 'open transaction'),
+        unknown ? 'Open transactions' : plural(transactions.length + left_out, 'open transaction'),
         filterBox(state, 'Filter ids', refilter),
         leftOutNotice(transactions.length, left_out),
-        table(state, COLUMNS, transactions, (it) => it.id, none),
+        table(state, COLUMNS, transactions, (it) => it.id, unknown || none),
       ),
     ];
   };

@@ -1,7 +1,7 @@
 // The small parts that the pages share.
 
 import { isDenied } from './api.js';
-import { bind, h } from './dom.js';
+import { act, bind, h } from './dom.js';
 import { UNKNOWN, capital, whole } from './text.js';
 
 /** The address of a page. Names are in its query, where any text is safe. */
@@ -17,6 +17,25 @@ export const muted = (...content) => h('span.muted', content);
 export const empty = (title, hint) => h('div.empty', h('strong', title), hint && h('p', hint));
 export const notice = (tone, ...content) => h('p.notice', { class: tone, role: 'status' }, content);
 export const field = (label, control) => h('label.field', h('span', label), control);
+export const row = (...fields) => h('div.row', fields);
+export const brokerLink = (id, text = `Broker ${id}`) => h('a', { href: href('broker', { id }) }, text);
+
+/** A labelled control that edits `form[name]`. With `rows` it has several lines. */
+export function input(label, form, name, props = {}) {
+  if (props.type === 'checkbox') {
+    const onchange = act((event) => (form[name] = event.target.checked));
+    return h('label.check', h('input', { ...props, checked: Boolean(form[name]), onchange }), label);
+  }
+  const control = { key: name, spellcheck: 'false', autocomplete: 'off', ...props, ...bind(form, name) };
+  return field(label, h(props.rows ? 'textarea' : 'input', control));
+}
+
+/** `options` has a text for each value, as an object or as pairs. */
+export function select(label, form, name, options) {
+  const pairs = Array.isArray(options) ? options : Object.entries(options);
+  const all = pairs.map(([value, text]) => h('option', { key: value, value }, text));
+  return field(label, h('select', { key: name, 'aria-label': label, ...bind(form, name) }, all));
+}
 
 /** The first `most` items, and the number of the others. */
 export function some(items, most, count = items.length) {
@@ -66,6 +85,16 @@ export const filterBox = (state, label, changed) =>
 
 export const meter = (share, tone) =>
   h('span.meter', { class: tone, 'aria-hidden': 'true', vars: { share: `${Math.min(100, share * 100 || 0)}%` } });
+
+/** A card with the largest of these pairs of a label and a number. It is null if all numbers are 0. */
+export function ranking(title, pairs, format = whole, most = 5) {
+  const top = pairs.filter(([, it]) => it > 0).sort(([, a], [, b]) => b - a);
+  const item = ([label, value]) => h('li', label, meter(value / top[0][1]), h('span.number', format(value)));
+  return top.length > 0 && card(title, null, h('ul.ranking', top.slice(0, most).map(item)));
+}
+
+/** Stands in for a list that is empty only because its source has failed. */
+export const unknownList = (error) => error && !isDenied(error) && empty('The list is not available now');
 
 /** Stands in for content that was denied or has failed. */
 export function failure(error) {

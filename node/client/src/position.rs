@@ -1,13 +1,14 @@
-//! A position in a topic, as `consume --from` and `group reset --to` accept it, and its resolution to offsets.
+//! A position in a topic, as the command line and the HTTP API accept it, and its resolution to offsets.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use seedlog_client::error::ClientError;
-use seedlog_client::routing::Client;
-use seedlog_client::topics::{offsets, Isolation, EARLIEST, LATEST};
 use seedlog_core::api::TopicMetadata;
+
+use crate::error::ClientError;
+use crate::routing::Client;
+use crate::topics::{offsets, Isolation, EARLIEST, LATEST};
 
 /// A position in each partition of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,33 +51,33 @@ impl Position {
         topic: &TopicMetadata,
         ends: &BTreeMap<i32, i64>,
     ) -> Result<BTreeMap<i32, i64>, ClientError> {
+        if self == Position::End {
+            return Ok(ends.clone());
+        }
+        let mut found = offsets(client, topic, self.timestamp())?;
+        for (index, offset) in &mut found {
+            *offset = self.resolve(*offset, ends.get(index).copied().unwrap_or(0));
+        }
+        Ok(found)
+    }
+
+    /// The timestamp of the ListOffsets request whose result [`Position::resolve`] needs.
+    pub fn timestamp(self) -> i64 {
         match self {
-            Position::Start => offsets(client, topic, EARLIEST),
-            Position::End => Ok(ends.clone()),
-            Position::Offset(number) | Position::BeforeEnd(number) => {
-                // Clamp the offset: a partition may start after it, or end before it.
-                let mut starts = offsets(client, topic, EARLIEST)?;
-                for (index, start) in &mut starts {
-                    let end = ends.get(index).copied().unwrap_or(0);
-                    let offset = if self == Position::Offset(number) {
-                        number
-                    } else {
-                        end.saturating_sub(number)
-                    };
-                    *start = offset.min(end).max(*start);
-                }
-                Ok(starts)
-            }
-            Position::Time(time) => {
-                let mut found = offsets(client, topic, time)?;
-                for (index, offset) in &mut found {
-                    // No record has such a late timestamp.
-                    if *offset < 0 {
-                        *offset = ends.get(index).copied().unwrap_or(0);
-                    }
-                }
-                Ok(found)
-            }
+            Position::Time(time) => time,
+            _ => EARLIEST,
+        }
+    }
+
+    /// The offset in a partition that ends at `end`, and has the offset `found` at [`Position::timestamp`].
+    pub fn resolve(self, found: i64, end: i64) -> i64 {
+        match self {
+            Position::End => end,
+            // No record has such a late timestamp.
+            Position::Time(_) if found < 0 => end,
+            Position::Start | Position::Time(_) => found,
+            Position::Offset(offset) => offset.min(end).max(found),
+            Position::BeforeEnd(count) => end.saturating_sub(count).max(found),
         }
     }
 }

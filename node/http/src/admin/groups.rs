@@ -1,0 +1,197 @@
+//! Resets the offsets of a group, and deletes a group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_client::error::{check_response, first_error};
+use seedlog_client::groups::committed_in;
+use seedlog_client::position::Position;
+use seedlog_client::response;
+use seedlog_core::api::AclOperation::{Delete, Read};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::{all_offsets_request, Consumer, Offsets, TopicPartition};
+use serde::Deserialize;
+use serde_json::{json, Value};
+
+use super::positions::{in_each, plan, Positions, PARTITIONS_MAX};
+use crate::call::Call;
+use crate::client::Client;
+use crate::error::{check, needs, needs_on_topic, ApiError};
+use crate::json::{List, Object};
+use crate::reply::{self, Reply};
+use crate::scalars::{Integer, Parsed};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DeleteBody {
+    consumer_group_id: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ResetBody {
+    consumer_group_id: String,
+    to: Option<Parsed<Position>>,
+    shift: Option<Integer<i64>>,
+    offsets: Option<List<Object<NewOffset>, PARTITIONS_MAX>>,
+    topic_name: Option<String>,
+    partition_id: Option<Integer<i32>>,
+    validate_only: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewOffset {
+    topic_name: String,
+    partition_id: Integer<i32>,
+    offset: Integer<u64>,
+}
+
+fn has_members(group: &str) -> ApiError {
+    let why = format!("the group has members, so stop them first: {group}");
+    ApiError::new(ApiError::WRONG_STATE, why)
+}
+
+pub async fn delete(call: &mut Call) -> Result<Reply, ApiError> {
+    let DeleteBody {
+        consumer_group_id: group,
+    } = call.read_json().await?;
+    let delete = async {
+        let request = Request::DeleteGroups(DeleteGroupsRequest {
+            groups: vec![group.clone()],
+        });
+        let response = call.client.call_coordinator(&group, request).await?;
+        match first_error(&response) {
+            ErrorCode::NonEmptyGroup => Err(has_members(&group)),
+            ErrorCode::GroupIdNotFound => {
+                Err(ApiError::new(404, format!("group {group} does not exist")))
+            }
+            other => check(other, &format!("group {group}")),
+        }
+    };
+    delete
+        .await
+        .map_err(needs(Delete, AclResourceType::Group, &group))?;
+    Ok(reply::no_content())
+}
+
+async fn committed(client: &Client, group: &String) -> Result<Offsets, ApiError> {
+    let response = client
+        .call_coordinator(group, all_offsets_request([group]))
+        .await?;
+    let found = response!(OffsetFetch, response).groups.pop();
+    Ok(committed_in(&found.unwrap_or_default(), group)?)
+}
+
+/// The new position of each partition, by topic. A shift skips the partitions without a committed offset.
+async fn positions(
+    client: &Client,
+    body: &ResetBody,
+    committed: &Offsets,
+) -> Result<BTreeMap<String, Positions>, ApiError> {
+    let mut all = BTreeMap::<_, Positions>::new();
+    let only = body.partition_id.map(|Integer(it)| it);
+    let topics = match (&body.offsets, &body.topic_name, only) {
+        (Some(List(offsets)), None, None) => {
+            for Object(it) in offsets {
+                let (Integer(index), Integer(offset)) = (it.partition_id, it.offset);
+                let of_topic = all.entry(it.topic_name.clone()).or_default();
+                of_topic.insert(index, Position::Offset(offset as i64));
+            }
+            return Ok(all);
+        }
+        (Some(_), ..) => {
+            return Err(ApiError::invalid(
+                "offsets name their own topics and partitions",
+            ))
+        }
+        (None, None, Some(_)) => return Err(ApiError::invalid("partition_id needs topic_name")),
+        (None, None, None) => BTreeSet::from_iter(committed.keys().map(|it| &it.topic)),
+        (None, Some(topic), _) => BTreeSet::from([topic]),
+    };
+    for topic in topics {
+        let to = body.to.map_or(Position::Start, |Parsed(it)| it);
+        let mut positions = in_each(client, topic, only, to)
+            .await
+            .map_err(needs_on_topic(Read, topic))?;
+        if let Some(Integer(shift)) = body.shift {
+            let shifted = positions.keys().filter_map(|&index| {
+                let before = committed.get(&TopicPartition::new(topic, index))?;
+                Some((index, Position::Offset(before.saturating_add(shift))))
+            });
+            positions = shifted.collect();
+        }
+        all.insert(topic.clone(), positions);
+    }
+    Ok(all)
+}
+
+async fn commit(client: &Client, group: &str, offsets: &Offsets) -> Result<(), ApiError> {
+    let denied = needs(Read, AclResourceType::Group, group);
+    let request =
+        Request::OffsetCommit(Consumer::new(group, None).commit_request(offsets, |_| None));
+    let response = client
+        .call_coordinator(group, request)
+        .await
+        .map_err(&denied)?;
+    let Err(error) = check_response(&response, &format!("group {group}")) else {
+        return Ok(());
+    };
+    Err(match error.code() {
+        ErrorCode::UnknownMemberId => has_members(group),
+        code @ ErrorCode::TopicAuthorizationFailed => {
+            // The results are in the order of the request, and may name a topic by its id.
+            let names = BTreeSet::from_iter(offsets.keys().map(|it| &it.topic));
+            let mut topics = response!(OffsetCommit, response)
+                .topics
+                .into_iter()
+                .zip(names);
+            let first =
+                topics.find(|(topic, _)| topic.partitions.iter().any(|it| it.error == code));
+            needs_on_topic(Read, first.map_or("", |(_, name)| name))(error.into())
+        }
+        _ => denied(error.into()),
+    })
+}
+
+pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
+    let body: ResetBody = call.read_json().await?;
+    let given = [
+        body.to.is_some(),
+        body.shift.is_some(),
+        body.offsets.is_some(),
+    ];
+    if given.into_iter().filter(|it| *it).count() != 1 {
+        return Err(ApiError::invalid(
+            "give exactly one of to, shift and offsets",
+        ));
+    }
+    let (client, group) = (&call.client, &body.consumer_group_id);
+    let committed = committed(client, group).await;
+    let committed = committed.map_err(needs(Read, AclResourceType::Group, group))?;
+    let mut planned = Vec::new();
+    for (topic, positions) in positions(client, &body, &committed).await? {
+        let of_topic = plan(client, &topic, &positions).await;
+        let of_topic = of_topic.map_err(needs_on_topic(Read, &topic))?.into_iter();
+        planned.extend(of_topic.map(|(index, it)| (TopicPartition::new(&topic, index), it)));
+    }
+    if planned.is_empty() {
+        let why = "the group has no committed offsets here; name a topic and a position";
+        return Err(ApiError::new(ApiError::WRONG_STATE, why));
+    }
+    if body.validate_only != Some(true) {
+        let offsets = planned.iter().map(|(key, it)| (key.clone(), it.after));
+        commit(client, group, &offsets.collect()).await?;
+    }
+    let each = planned.iter().map(|(key, it)| {
+        json!({
+            "topic_name": key.topic,
+            "partition_id": key.index,
+            "before": committed.get(key),
+            "after": it.after,
+            "start": it.start,
+            "end": it.end,
+        })
+    });
+    call.json(&json!({"data": Value::from_iter(each)}))
+}

@@ -1,0 +1,58 @@
+//! Resolves the positions of a trim or of a reset to offsets within the logs.
+
+use std::collections::BTreeMap;
+
+use seedlog_client::position::Position;
+use seedlog_client::topics::{EARLIEST, LATEST};
+
+use crate::client::Client;
+use crate::error::ApiError;
+use crate::topics::chosen;
+
+/// The most partitions that a body names.
+pub const PARTITIONS_MAX: usize = 100_000;
+
+/// A position for each of some partitions of a topic. They are all equal if one is a time.
+pub type Positions = BTreeMap<i32, Position>;
+
+/// A partition's new offset, and the bounds of its log.
+pub struct Planned {
+    pub after: i64,
+    pub start: i64,
+    pub end: i64,
+}
+
+/// The same position in all partitions of a topic, or only in one.
+pub async fn in_each(
+    client: &Client,
+    topic: &str,
+    only: Option<i32>,
+    position: Position,
+) -> Result<Positions, ApiError> {
+    let indexes = chosen(
+        &client.topic(topic, false).await?,
+        only.map(|it| [it].into()),
+    )?;
+    Ok(indexes.into_iter().map(|it| (it, position)).collect())
+}
+
+pub async fn plan(
+    client: &Client,
+    topic: &str,
+    positions: &Positions,
+) -> Result<BTreeMap<i32, Planned>, ApiError> {
+    let named = Some(positions.keys().copied().collect());
+    let indexes = Vec::from_iter(chosen(&client.topic(topic, false).await?, named)?);
+    let starts = client.offsets(topic, &indexes, EARLIEST).await?;
+    let ends = client.offsets(topic, &indexes, LATEST).await?;
+    let found = match positions.values().next() {
+        Some(Position::Time(time)) => &client.offsets(topic, &indexes, *time).await?,
+        _ => &starts,
+    };
+    let each = positions.iter().filter_map(|(index, position)| {
+        let (start, end) = (*starts.get(index)?, *ends.get(index)?);
+        let after = position.resolve(*found.get(index)?, end);
+        Some((*index, Planned { after, start, end }))
+    });
+    Ok(each.collect())
+}

@@ -1,0 +1,234 @@
+//! The routes that read or search all partitions of a topic: one streams the matches, and one returns them in pages.
+//!
+//! A search covers the offsets that the topic had when it began. It fetches with the client's rights and quota. The
+//! broker keeps nothing between two pages: the cursor holds what is left of each partition.
+
+mod range;
+mod scan;
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use seedlog_client::error::first_error;
+use seedlog_client::filter::Filter;
+use seedlog_client::position::Position;
+use seedlog_core::api::{AclOperation, Request, TopicMetadata};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+use seedlog_net::consumer::{fetch_request, topic_fetch, topic_ref, LATEST};
+use serde::Deserialize;
+use tokio::sync::mpsc::Sender;
+use tokio::task::spawn_local;
+
+use crate::call::{Call, Format, IsolationLevel};
+use crate::client::Client;
+use crate::error::{needs_on_topic, ApiError};
+use crate::json::List;
+use crate::reply::{self, Reply};
+use crate::scalars::{Integer, Parsed};
+use crate::topics::chosen;
+use range::{Order, Query, Range};
+use scan::{Found, Scan};
+
+/// The default and the limit of `max_records` in a page.
+const PAGE_RECORDS: usize = 100;
+const PAGE_RECORDS_MAX: usize = 1_000;
+const NAMED_PARTITIONS_MAX: usize = 10_000;
+/// About the memory that a partition takes in a scan.
+const RANGE_BYTES: usize = 256;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SearchBody {
+    filter: Option<Parsed<Filter>>,
+    partitions: Option<List<Integer<i32>, NAMED_PARTITIONS_MAX>>,
+    start: Option<Parsed<Position>>,
+    end: Option<Parsed<Position>>,
+    order: Option<Order>,
+    isolation: Option<Parsed<IsolationLevel>>,
+    format: Option<Format>,
+    max_records: Option<Integer<usize>>,
+    cursor: Option<String>,
+}
+
+/// Describes a topic that the client may read, and charges the memory for its ranges.
+async fn open(call: &mut Call, name: &str) -> Result<TopicMetadata, ApiError> {
+    let denied = needs_on_topic(AclOperation::Read, name);
+    let topic = call.client.topic(name, false).await.map_err(&denied)?;
+    if topic.operations & (1 << AclOperation::Read.code()) == 0 {
+        // A Fetch of no partition makes the core refuse the client, and write that to the audit log.
+        let topics = vec![topic_fetch(topic_ref(name), [(-1, 0)], 0)];
+        let request = Request::Fetch(fetch_request(topics, call.client.isolation, 0, 0));
+        if let error @ ErrorCode::TopicAuthorizationFailed =
+            first_error(&call.client.call(request).await?)
+        {
+            return Err(denied(ApiError::kafka(error, name, None)));
+        }
+    }
+    call.limits
+        .pool
+        .take(&mut call.charge, topic.partitions.len() * RANGE_BYTES)?;
+    Ok(topic)
+}
+
+async fn ranges(
+    client: &Client,
+    topic: &str,
+    indexes: BTreeSet<i32>,
+    start: Option<Position>,
+    end: Option<Position>,
+) -> Result<Vec<Range>, ApiError> {
+    let log_ends = client
+        .offsets(topic, &Vec::from_iter(indexes), LATEST)
+        .await?;
+    let starts = client
+        .resolve(topic, start.unwrap_or(Position::Start), &log_ends)
+        .await?;
+    let ends = client
+        .resolve(topic, end.unwrap_or(Position::End), &log_ends)
+        .await?;
+    let each = starts.into_iter().filter_map(|(index, start)| {
+        let end = ends.get(&index)?.min(log_ends.get(&index)?);
+        Some(Range::new(index, start, *end))
+    });
+    Ok(each.collect())
+}
+
+/// Parses `TOPIC_ID;RANGE;RANGE`.
+fn parse_cursor(topic: &TopicMetadata, cursor: &str) -> Result<Vec<Range>, ApiError> {
+    let mut parts = cursor.split(';');
+    if parts.next() != Some(&topic.id.to_base64()) {
+        let why = "the cursor is not of this topic, or the topic was deleted and recreated";
+        return Err(ApiError::new(ApiError::WRONG_STATE, why));
+    }
+    let mut unseen = chosen(topic, None)?;
+    let each = parts.map(|it| Range::from_cursor(it).filter(|it| unseen.remove(&it.index)));
+    let ranges = each.collect::<Option<_>>();
+    ranges.ok_or_else(|| ApiError::invalid("the cursor is not that of a response"))
+}
+
+/// Responds with one page of a search.
+pub async fn page(mut call: Call, name: &str) -> Result<Reply, ApiError> {
+    let topic = open(&mut call, name).await?;
+    let body: SearchBody = call.read_json().await?;
+    if let Some(Parsed(IsolationLevel(isolation))) = body.isolation {
+        call.client.isolation = isolation;
+    }
+    let mut offline = Vec::new();
+    let ranges = if let Some(cursor) = &body.cursor {
+        parse_cursor(&topic, cursor)?
+    } else {
+        let named = body
+            .partitions
+            .map(|List(all)| all.iter().map(|Integer(it)| *it).collect());
+        let mut indexes = chosen(&topic, named)?;
+        let leaderless = topic
+            .partitions
+            .iter()
+            .filter(|it| it.leader == NodeId::NONE);
+        offline.extend(
+            leaderless
+                .map(|it| it.index)
+                .filter(|it| indexes.remove(it)),
+        );
+        let [start, end] = [body.start, body.end].map(|it| it.map(|Parsed(it)| it));
+        ranges(&call.client, name, indexes, start, end).await?
+    };
+    let records_max = body.max_records.map_or(PAGE_RECORDS, |Integer(it)| it);
+    let query = Query {
+        topic: name.into(),
+        filter: body.filter.map(|Parsed(it)| it),
+        format: body.format.unwrap_or(Format::Json),
+        order: body.order.unwrap_or(Order::Oldest),
+        records_max: records_max.clamp(1, PAGE_RECORDS_MAX),
+    };
+    let mut scan = Scan::new(
+        call.client.clone(),
+        call.limits.clone(),
+        query,
+        topic.id,
+        ranges,
+    );
+    let before = scan.offset_count();
+    let found = scan.next_page().await?;
+    let remaining = scan.offset_count();
+    let left = String::from_iter(scan.ranges().map(|it| format!(";{}", it.to_cursor())));
+    let summary = serde_json::json!({
+        "cursor": (remaining > 0).then(|| topic.id.to_base64() + &left),
+        "searched": before - remaining,
+        "remaining": remaining,
+        "is_throttled": found.is_throttled,
+        "offline_partitions": offline,
+    });
+    let summary = summary.to_string();
+    let fields = summary.trim_end_matches('}').as_bytes();
+    call.encoded([fields, b",\"records\":[", &found.records.join(&b','), b"]}"].concat())
+}
+
+/// Responds with the matches as JSON lines, one partition after the other.
+pub async fn stream(mut call: Call, name: &str) -> Result<Reply, ApiError> {
+    call.client.isolation = call.isolation()?;
+    let left = call
+        .number("max_records")?
+        .map_or(usize::MAX, |it| it as usize);
+    let query = Query {
+        topic: name.into(),
+        filter: call.parsed("filter")?,
+        format: call.format()?,
+        order: Order::ByPartition,
+        // The bytes bound a page.
+        records_max: left.max(1),
+    };
+    let (start, end, named) = (
+        call.parsed("start")?,
+        call.parsed("end")?,
+        call.partitions()?,
+    );
+    let topic = open(&mut call, name).await?;
+    let ranges = ranges(&call.client, name, chosen(&topic, named)?, start, end).await?;
+    let permit = call.limits.open_stream()?;
+    let mut scan = Scan::new(
+        call.client.clone(),
+        call.limits.clone(),
+        query,
+        topic.id,
+        ranges,
+    );
+    // The first page comes before the status, so that an early error gets its own.
+    let first = scan.next_page().await?;
+    let (sender, reply) = reply::stream("application/x-ndjson");
+    spawn_local(async move {
+        if let Err(error) = send_pages(&call, scan, first, left, &sender).await {
+            let _ = sender.send(format!("{}\n", error.to_json()).into()).await;
+        }
+        drop(permit);
+    });
+    Ok(reply)
+}
+
+/// Sends at most `left` records. It reads only when the connection has taken the last page.
+async fn send_pages(
+    call: &Call,
+    mut scan: Scan,
+    mut found: Found,
+    mut left: usize,
+    sender: &Sender<Bytes>,
+) -> Result<(), ApiError> {
+    loop {
+        let mut lines = Vec::new();
+        for record in found.records.into_iter().take(left) {
+            left -= 1;
+            lines.extend(record);
+            lines.push(b'\n');
+        }
+        if !lines.is_empty() {
+            let _ = sender.send(call.limits.pool.hold(lines)?).await;
+        }
+        if left == 0 || scan.offset_count() == 0 || sender.reserve().await.is_err() {
+            return Ok(());
+        }
+        call.client.brokers.check_running()?;
+        call.session.identity().await?;
+        found = scan.next_page().await?;
+    }
+}

@@ -1,0 +1,140 @@
+//! Tests of the routes that read and search a whole topic.
+
+use serde_json::{json, Value};
+
+use super::tail::Tail;
+use super::web::*;
+use crate::process::*;
+use crate::security::Site;
+
+const COUNT: usize = 3_000;
+
+/// Writes records of 1 KiB to five partitions of `t`, so that each takes several steps. Record `n` has the time `n`.
+fn fill(broker: &Broker) {
+    client(broker, &words("topic create t -p 5 -c retention.ms=-1"));
+    let line = |n: usize| {
+        let value = json!({"n": n, "user": {"id": n % 1_000}, "pad": "x".repeat(1_000)});
+        format!(
+            "{}\n",
+            json!({"partition": n * n % 7 % 5, "timestamp": 1_700_000_000_000 + n, "value": value})
+        )
+    };
+    for first in (0..COUNT).step_by(300) {
+        let lines = String::from_iter((first..first + 300).map(line));
+        client_with(broker, &words("produce t -f json"), lines.as_bytes());
+    }
+}
+
+/// The field `n` of all matches. It asks the brokers in turn.
+fn search(webs: &[Web], mut body: Value) -> Vec<usize> {
+    let mut found = Vec::new();
+    for web in webs.iter().cycle() {
+        let page = web.post("/topics/t/records:search", body.clone()).ok();
+        let records = page["records"].as_array().expect("an array").iter();
+        found.extend(records.map(|it| it["value"]["n"].as_u64().expect("a number") as usize));
+        assert_eq!(page["cursor"].is_null(), page["remaining"] == 0);
+        if page["cursor"].is_null() {
+            break;
+        }
+        body["cursor"] = page["cursor"].clone();
+    }
+    found
+}
+
+#[test]
+fn pages_have_each_match_once_and_in_the_order_of_time() {
+    let site = Site::new("http-search");
+    let (broker, webs) = brokers(&site, 3, "");
+    fill(&broker);
+    for max_records in [170, 1_000] {
+        let all = |order| search(&webs, json!({"order": order, "max_records": max_records}));
+        assert_eq!(all("oldest"), Vec::from_iter(0..COUNT));
+        assert_eq!(all("newest"), Vec::from_iter((0..COUNT).rev()));
+    }
+    let filtered = json!({"filter": "user.id = 12", "order": "newest", "max_records": 1});
+    assert_eq!(search(&webs, filtered), [2_012, 1_012, 12]);
+    let times = json!({"start": "2023-11-14T22:13:20.100Z", "end": "2023-11-14T22:13:20.110Z", "order": "newest"});
+    assert_eq!(search(&webs, times), Vec::from_iter((100..110).rev()));
+    assert_eq!(
+        search(&webs, json!({"partitions": [0], "start": "1", "end": "3"})),
+        [7, 14]
+    );
+
+    // A trim overtakes a search, which goes on with what is left.
+    let path = "/topics/t/records:search";
+    let first = webs[0]
+        .post(path, json!({"partitions": [0], "max_records": 1}))
+        .ok();
+    client(&broker, &words("topic trim t --to -1 --execute"));
+    assert_eq!(search(&webs, json!({"cursor": first["cursor"]})), [2_996]);
+    client(&broker, &words("topic create u"));
+    webs[0]
+        .post(
+            "/topics/u/records:search",
+            json!({"cursor": first["cursor"]}),
+        )
+        .fails(40903, "cursor");
+    webs[0]
+        .post(path, json!({"filter": "id ="}))
+        .fails(42206, "needs a value");
+    webs[0]
+        .post(path, json!({"partitions": [5]}))
+        .fails(40402, "no partition 5");
+}
+
+#[test]
+fn a_whole_topic_is_read_as_lines_that_produce_takes() {
+    let site = Site::new("http-whole");
+    let (broker, webs) = brokers(&site, 1, "");
+    fill(&broker);
+    let lines = |query: &str| {
+        let body = webs[0].get(&format!("/topics/t/records?{query}")).ok();
+        body.as_str().expect("several lines").to_string()
+    };
+    client(&broker, &words("topic create copy -p 5 -c retention.ms=-1"));
+    client_with(
+        &broker,
+        &words("produce copy -f json"),
+        lines("format=text").as_bytes(),
+    );
+    let [original, copy] = ["t", "copy"].map(|topic| {
+        let text = client(&broker, &["consume", topic, "--until-end", "-o", "json"]);
+        std::collections::BTreeSet::from_iter(text.lines().map(String::from))
+    });
+    assert!(original.len() == COUNT && original == copy);
+    assert_eq!(lines("filter=user.id+%3D+12").lines().count(), 3);
+    assert_eq!(lines("max_records=1500").lines().count(), 1_500);
+}
+
+#[test]
+fn the_newest_records_are_found_behind_an_aborted_transaction() {
+    let site = Site::new("http-search-aborted");
+    let (broker, webs) = brokers(&site, 1, "");
+    webs[0]
+        .post("/topics/t", values(&[json!({"n": 1}), json!({"n": 2})]))
+        .ok();
+    let mut tail = Tail::open(
+        &webs[0],
+        "/topics/t/events?isolation=read_uncommitted&filter=n+%3E+3",
+    );
+    let mut import = open_import(
+        &broker,
+        &format!("{}{{\"n\":4}}\n", "{\"n\":3}\n".repeat(5_000)),
+    );
+    assert_eq!(tail.next().1["value"]["n"], 4);
+    let newest = |isolation| {
+        search(
+            &webs,
+            json!({"order": "newest", "isolation": isolation, "filter": "n != 3"}),
+        )
+    };
+    assert_eq!(newest("read_committed"), [2, 1]);
+    assert_eq!(newest("read_uncommitted"), [4, 2, 1]);
+    import.kill().and_then(|()| import.wait()).expect("killed");
+    client(&broker, &words("txn abort import"));
+    webs[0].post("/topics/t", values(&[json!({"n": 5})])).ok();
+    until(
+        || format!("{:?}", newest("read_committed")),
+        |it| it == "[5, 2, 1]",
+    );
+}
