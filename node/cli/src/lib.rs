@@ -21,6 +21,7 @@ mod inspect;
 mod interrupt;
 mod outage;
 mod output;
+mod private_file;
 mod produce;
 mod profile;
 mod quota;

@@ -147,9 +147,12 @@ impl Set {
             .or(copied)
             .map(|it| addresses(&it.replace(' ', "")));
         let Some(Ok(servers)) = servers else {
-            return Err(CommandError::Flags(
-                "give the cluster's address with -b HOST:PORT",
-            ));
+            return Err(CommandError::Flags(match self.copied {
+                Some(_) => {
+                    "the file has no valid bootstrap.servers; give the address with -b HOST:PORT"
+                }
+                None => "give the cluster's address with -b HOST:PORT",
+            }));
         };
         let mut keys = self.copied.clone().map_or_else(|| self.typed_keys(), Ok)?;
         keys.retain(|key, _| {

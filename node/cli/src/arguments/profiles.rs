@@ -3,15 +3,16 @@
 //! A profile is a Kafka client.properties, so Kafka's own tools read it too. The file `default` names the default profile.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use super::error::ArgumentError;
 use super::source::{Key, Source};
 use super::variables::Environment;
 use super::{file, properties};
+use crate::private_file;
 
 pub const SERVERS: &str = "bootstrap.servers";
 const EXTENSION: &str = ".properties";
@@ -93,7 +94,7 @@ impl Profiles {
     }
 
     pub fn set_default(&self, name: Option<&str>) -> Result<(), ArgumentError> {
-        self.replace(&self.0.join(DEFAULT), name.unwrap_or_default())
+        self.replace(DEFAULT, name.unwrap_or_default())
     }
 
     /// The keys of a profile that must exist.
@@ -116,7 +117,7 @@ impl Profiles {
 
     pub fn write(&self, name: &str, keys: &BTreeMap<String, String>) -> Result<(), ArgumentError> {
         let lines = keys.iter().map(|(key, value)| properties::line(key, value));
-        self.replace(&self.path(name), &String::from_iter(lines))
+        self.replace(&format!("{name}{EXTENSION}"), &String::from_iter(lines))
     }
 
     pub fn remove(&self, name: &str) -> Result<(), ArgumentError> {
@@ -124,25 +125,13 @@ impl Profiles {
         fs::remove_file(&path).map_err(failed(&path))
     }
 
-    /// Replaces a file in one step. Only its owner can read it at any time.
-    fn replace(&self, path: &Path, text: &str) -> Result<(), ArgumentError> {
-        let new = self.0.join(format!(".new-{}", std::process::id()));
-        let write = || {
-            DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(&self.0)?;
-            unless_absent(fs::remove_file(&new))?;
-            let mut file = OpenOptions::new()
-                .write(true)
-                .create_new(true)
-                .mode(0o600)
-                .open(&new)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&new, path)
-        };
-        write().map_err(failed(path))
+    fn replace(&self, file: &str, text: &str) -> Result<(), ArgumentError> {
+        let made = DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.0);
+        made.and_then(|()| private_file::replace(&self.0, file, text))
+            .map_err(failed(&self.0.join(file)))
     }
 
     /// The flags that a profile stands for.

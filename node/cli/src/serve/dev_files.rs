@@ -1,11 +1,12 @@
 //! The directory in which `dev --secure` keeps its keys, its password and the settings for clients.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::DirBuilder;
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use crate::error::CommandError;
+use crate::private_file;
 
 /// The directory's name in the data directory.
 pub const NAME: &str = "secure";
@@ -54,20 +55,7 @@ impl DevFiles {
 
     /// Replaces a file. A crash leaves either the old or the new text.
     pub fn write(&self, name: &str, text: &str) -> Result<(), CommandError> {
-        let new = self.path(&format!("{name}.new"));
-        let replace = || -> io::Result<()> {
-            // A leftover would keep its mode. If it cannot be removed, `create_new` reports that.
-            let _ = fs::remove_file(&new);
-            let mut file = OpenOptions::new()
-                .write(true)
-                .create_new(true)
-                .mode(0o600)
-                .open(&new)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&new, self.path(name))?;
-            File::open(&self.0)?.sync_all()
-        };
-        replace().map_err(|it| CommandError::io(self.text_of(name), it))
+        private_file::replace(&self.0, name, text)
+            .map_err(|it| CommandError::io(self.text_of(name), it))
     }
 }
