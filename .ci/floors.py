@@ -18,7 +18,7 @@ FLOORS = {
     "handle": 5,
     "http": 9,
     "net": 214,
-    "node": 215,
+    "node": 232,
     "offline": 3,
     "server": 33,
     "sim": 380,

@@ -35,6 +35,7 @@ RULES_IN_WORDS = re.compile("|".join([
     "give exactly one of|give either offsets|partition_id needs topic_name|offsets name their own",
     "a user name must|without User:|the password (is|must)|principal must name one user",
     "a quota is a whole number",
+    "a request may (add|create) 10000 partitions",
     "choose the pattern PREFIXED|the parameter resource_name is missing|host must be an IP address",
 ]))
 NUMBERS = ("partition", "partitions", "partition_id", "offset", "partitions_count", "shift", "max_records")
@@ -135,6 +136,10 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
     if isinstance(case.body, dict):
         case.body = existing(case.body)
         confine(operation, case.body)
+    query = case.query or {}
+    if operation == "tail" and isinstance(query.get("filter"), str) and query["filter"]:
+        # A tail whose filter matches no record would wait for ever.
+        query["filter"] = f"value = 1 or {query['filter']}"
     if operation == "checkLiveness":
         # Otherwise the broker redirects to the console.
         case.headers["Accept"] = "application/json"
