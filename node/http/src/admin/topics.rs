@@ -36,7 +36,7 @@ struct CreateBody {
     topic_name: String,
     partitions_count: Option<Integer<i32>>,
     replication_factor: Option<Integer<i16>>,
-    replicas_assignments: Option<BTreeMap<i32, List<i32, ITEMS_MAX>>>,
+    replicas_assignments: Option<BTreeMap<i32, List<Integer<i32>, ITEMS_MAX>>>,
     configs: Option<List<Object<Config>, ITEMS_MAX>>,
     validate_only: Option<bool>,
 }
@@ -152,7 +152,7 @@ pub async fn create(call: &mut Call) -> Result<Reply, ApiError> {
     let assignments = body.replicas_assignments.into_iter().flatten();
     let assignments = assignments.map(|(index, List(nodes))| Assignment {
         index,
-        brokers: nodes.into_iter().map(NodeId).collect(),
+        brokers: nodes.into_iter().map(|Integer(it)| NodeId(it)).collect(),
     });
     let List(configs) = body.configs.unwrap_or_default();
     if configs.iter().any(|Object(it)| it.operation.is_some()) {
