@@ -15,9 +15,6 @@ use crate::topics::Isolation;
 /// The maximum size of a decompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
 
-/// How long a consumer's Fetch waits for records.
-pub const FETCH_WAIT_MS: i32 = 500;
-
 /// Parses Kafka's `isolation.level`.
 pub fn isolation(text: &str) -> Result<Isolation, &'static str> {
     match text {
@@ -81,18 +78,23 @@ pub fn base_offset(topic: &str, response: &Response) -> Result<i64, ClientError>
 }
 
 /// Builds a request that fetches each partition from its offset in `next`.
-pub fn fetch_request(
-    topic: TopicRef,
-    next: &BTreeMap<i32, i64>,
+pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>, isolation: Isolation) -> Request {
+    fetch_topics_request([(topic, next)], isolation)
+}
+
+/// [`fetch_request`] for several topics.
+pub fn fetch_topics_request<'a>(
+    topics: impl IntoIterator<Item = (TopicRef, &'a BTreeMap<i32, i64>)>,
     isolation: Isolation,
-    max_wait_ms: i32,
 ) -> Request {
-    let positions = next.iter().map(|(index, offset)| (*index, *offset));
-    let topics = vec![topic_fetch(topic, positions, 4 << 20)];
+    let topics = topics.into_iter().map(|(topic, next)| {
+        let positions = next.iter().map(|(index, offset)| (*index, *offset));
+        topic_fetch(topic, positions, 4 << 20)
+    });
     Request::Fetch(consumer::fetch_request(
-        topics,
+        topics.collect(),
         isolation,
-        max_wait_ms,
+        500,
         16 << 20,
     ))
 }

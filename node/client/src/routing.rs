@@ -422,16 +422,25 @@ impl Client {
     }
 
     fn fetch(&mut self, request: &FetchRequest) -> Result<Response, ClientError> {
-        let (topic, mut all) = (&request.topics[0], FetchResponse::default());
-        let shares = self.by_leader(&topic.topic, &topic.partitions, |it| it.index)?;
+        let mut all = FetchResponse::default();
+        let mut shares = BTreeMap::<_, Vec<_>>::new();
+        for topic in &request.topics {
+            for (leader, partitions) in
+                self.by_leader(&topic.topic, &topic.partitions, |it| it.index)?
+            {
+                let mut share = topic.clone();
+                share.partitions = partitions;
+                shares.entry(leader).or_default().push(share);
+            }
+        }
         let max_wait_ms = match shares.len() {
             ..=1 => request.max_wait_ms,
             _ if self.is_busy => 0,
-            leaders => request.max_wait_ms.min(ROUND_MS / leaders as i32),
+            leaders => ROUND_MS / leaders as i32,
         };
         for (leader, share) in shares {
             let mut part = request.clone();
-            (part.max_wait_ms, part.topics[0].partitions) = (max_wait_ms, share);
+            (part.max_wait_ms, part.topics) = (max_wait_ms, share);
             match self.call_node(leader, &Request::Fetch(part))? {
                 Response::Fetch(it) if it.error == ErrorCode::None => all.topics.extend(it.topics),
                 other => return Ok(other),

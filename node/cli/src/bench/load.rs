@@ -11,7 +11,7 @@ use seedlog_base::logging::writer::Style;
 use seedlog_base::random::{self, RandomError};
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
-use seedlog_client::records::{base_offset, fetch_request, FETCH_WAIT_MS};
+use seedlog_client::records::{base_offset, fetch_request};
 use seedlog_client::response;
 use seedlog_client::topics::{
     create_topic, describe_partitions, describe_topic, offsets, topic_ref, Isolation, EARLIEST,
@@ -107,12 +107,7 @@ impl BenchFlags {
         connection: &mut BrokerConnection,
         next: &mut BTreeMap<i32, i64>,
     ) -> Result<Vec<BatchHeader>, ClientError> {
-        let request = fetch_request(
-            topic_ref(&self.topic),
-            next,
-            Isolation::ReadUncommitted,
-            FETCH_WAIT_MS,
-        );
+        let request = fetch_request(topic_ref(&self.topic), next, Isolation::ReadUncommitted);
         let response = response!(Fetch, connection.call(&request)?);
         let mut headers = Vec::new();
         self.each_batch(response, |index, header| {

@@ -4,8 +4,8 @@ mod member;
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, IsTerminal, Write};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{mem, slice, thread};
 
 use clap::Args;
 use indicatif::ProgressBar;
@@ -17,7 +17,7 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use seedlog_client::filter::Filter;
 use seedlog_client::position::Position;
-use seedlog_client::records::{fetch_request, isolation, DECOMPRESSED_BYTES_MAX, FETCH_WAIT_MS};
+use seedlog_client::records::{fetch_topics_request, isolation, DECOMPRESSED_BYTES_MAX};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
@@ -113,13 +113,16 @@ struct Fetched {
     records: Vec<Record>,
 }
 
-/// The result of one fetch.
+/// The result of one fetch for one topic.
+#[derive(Default)]
 struct FetchResult {
     partitions: Vec<Fetched>,
     /// The partitions that no longer have the requested offset.
     out_of_range: Vec<i32>,
     /// The first permanent error of a partition. It is reported after the other partitions are printed.
     error: Option<ClientError>,
+    /// A partition has failed, permanently or until its repair.
+    has_failure: bool,
 }
 
 /// For each partition, the offset that could not be read, and the time of the first failure.
@@ -146,9 +149,9 @@ struct Reader<'a> {
     topic: TopicRef,
     /// The end offsets when the command began.
     ends: BTreeMap<i32, i64>,
+    /// The next offset of each partition that is read.
+    next: BTreeMap<i32, i64>,
     repairs: Repairs,
-    /// How long a Fetch waits. It is 0 if other topics would wait behind it.
-    wait_ms: i32,
 }
 
 /// The output of all topics.
@@ -169,7 +172,6 @@ impl Reader<'_> {
         client: &mut Client,
         options: &'a Consume,
         name: String,
-        wait_ms: i32,
     ) -> Result<(Reader<'a>, TopicMetadata), ClientError> {
         let metadata = describe_partitions(client, &name, options.partition)?;
         let reader = Reader {
@@ -179,16 +181,17 @@ impl Reader<'_> {
                 id: metadata.id,
             },
             ends: isolated_offsets(client, &metadata, LATEST, options.isolation)?,
+            next: BTreeMap::new(),
             repairs: Repairs::default(),
-            wait_ms,
         };
         Ok((reader, metadata))
     }
 
     /// With `--until-end`, drops the partitions that have reached their end.
-    fn keep_unread(&self, next: &mut BTreeMap<i32, i64>) {
+    fn keep_unread(&mut self) {
         if self.options.until_end {
-            next.retain(|index, offset| *offset < self.ends.get(index).copied().unwrap_or(0));
+            self.next
+                .retain(|index, offset| *offset < self.ends.get(index).copied().unwrap_or(0));
         }
     }
 }
@@ -208,10 +211,9 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
     if options.group.is_some() && names.len() > 1 {
         return Err(CommandError::Flags("--group takes one topic"));
     }
-    let wait_ms = if names.len() == 1 { FETCH_WAIT_MS } else { 0 };
     let opened = names
         .into_iter()
-        .map(|it| Reader::open(client, options, it, wait_ms));
+        .map(|it| Reader::open(client, options, it));
     let mut opened = opened.collect::<Result<Vec<_>, _>>()?;
     let mut printed = Printed {
         left: options.count.unwrap_or(u64::MAX),
@@ -245,58 +247,49 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
         };
     }
     let mut readers = Vec::new();
-    for (reader, metadata) in opened {
-        let next =
+    for (mut reader, metadata) in opened {
+        reader.next =
             (options.from).isolated_offsets(client, &metadata, &reader.ends, options.isolation)?;
-        readers.push((reader, next));
+        readers.push(reader);
     }
     if options.until_end && options.filter.is_none() {
         // Markers and compaction can make the records fewer than their offsets.
-        let unread = readers.iter().flat_map(|(reader, next)| {
-            (next.iter()).filter_map(|(index, at)| u64::try_from(reader.ends.get(index)? - at).ok())
+        let unread = readers.iter().flat_map(|reader| {
+            (reader.next.iter())
+                .filter_map(|(index, at)| u64::try_from(reader.ends.get(index)? - at).ok())
         });
         printed.bar = progress_into_file(Some(printed.left.min(unread.sum())));
     }
-    consume_in_turn(client, options, readers, &mut printed)
+    consume_alone(client, options, readers, &mut printed)
 }
 
-/// Consumes each topic from its positions, one fetch at a time.
-fn consume_in_turn(
+/// Consumes the topics from their positions, without a group.
+fn consume_alone(
     client: &mut Client,
     options: &Consume,
-    mut readers: Vec<(Reader, BTreeMap<i32, i64>)>,
+    mut readers: Vec<Reader>,
     printed: &mut Printed,
 ) -> Result<(), CommandError> {
     let reads_all = !options.until_end && options.partition.is_none();
     let mut refreshed_at = Instant::now();
-    loop {
+    while printed.left > 0 {
         if reads_all && refreshed_at.elapsed() >= METADATA_REFRESH {
             refreshed_at = Instant::now();
-            for (reader, next) in &mut readers {
-                read_new_partitions(client, &reader.topic.name, next)?;
+            for reader in &mut readers {
+                read_new_partitions(client, &reader.topic.name, &mut reader.next)?;
             }
         }
-        readers.retain_mut(|(reader, next)| {
-            reader.keep_unread(next);
-            !next.is_empty()
-        });
+        readers.iter_mut().for_each(Reader::keep_unread);
+        readers.retain(|it| !it.next.is_empty());
         if readers.is_empty() {
-            return Ok(());
+            break;
         }
         check_output_open()?;
-        let mut is_idle = true;
-        for (reader, next) in &mut readers {
-            let before = next.clone();
-            print_more(client, reader, printed, next)?;
-            if printed.left == 0 {
-                return Ok(());
-            }
-            is_idle &= reader.wait_ms == 0 && *next == before;
-        }
-        if is_idle {
-            thread::sleep(IDLE);
-        }
+        print_more(client, options, &mut readers, printed)?;
+        // The first topics may fill a response, so each comes first in turn.
+        readers.rotate_left(1);
     }
+    Ok(())
 }
 
 /// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at the end offsets.
@@ -311,11 +304,11 @@ fn consume_in_group(
     while printed.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
         check_output_open()?;
         member.poll(client)?;
-        let mut next = member.positions();
-        reader.keep_unread(&mut next);
-        if !next.is_empty() {
-            let outcome = print_more(client, reader, printed, &mut next);
-            member.advance(next);
+        reader.next = member.positions();
+        reader.keep_unread();
+        if !reader.next.is_empty() {
+            let outcome = print_more(client, reader.options, slice::from_mut(reader), printed);
+            member.advance(mem::take(&mut reader.next));
             outcome?;
         } else if reader.options.until_end && member.is_settled(client)? {
             break;
@@ -334,15 +327,30 @@ fn check_output_open() -> Result<(), CommandError> {
     }
 }
 
-/// Fetches once and prints the records. `next` advances only over flushed output, because a group commits it.
+/// Fetches once and prints the records.
 fn print_more(
     client: &mut Client,
-    reader: &mut Reader,
+    options: &Consume,
+    readers: &mut [Reader],
     printed: &mut Printed,
-    next: &mut BTreeMap<i32, i64>,
 ) -> Result<(), CommandError> {
-    let fetched = fetch(client, reader, next)?;
-    let (options, name) = (reader.options, &reader.topic.name);
+    let results = fetch(client, readers, options.isolation)?;
+    let mut first_error = None;
+    for (reader, mut fetched) in readers.iter_mut().zip(results) {
+        first_error = first_error.or(fetched.error.take());
+        print(client, reader, fetched, printed)?;
+    }
+    first_error.map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// Prints one topic's records. Its positions advance only over flushed output, because a group commits them.
+fn print(
+    client: &mut Client,
+    reader: &mut Reader,
+    fetched: FetchResult,
+    printed: &mut Printed,
+) -> Result<(), CommandError> {
+    let (options, name, next) = (reader.options, &reader.topic.name, &mut reader.next);
     if !fetched.out_of_range.is_empty() {
         let topic = describe_partitions(client, name, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
@@ -378,7 +386,7 @@ fn print_more(
         out.flush().map_err(CommandError::output)?;
         next.insert(index, after);
     }
-    fetched.error.map_or(Ok(()), |error| Err(error.into()))
+    Ok(())
 }
 
 /// Adds new partitions, to be read from their start. A metadata error is ignored: the next fetch reports it.
@@ -417,66 +425,80 @@ fn skip_to(
     Ok(())
 }
 
+/// Fetches all topics with one request for each leader. Returns a result for each reader.
 fn fetch(
     client: &mut Client,
-    reader: &mut Reader,
-    next: &BTreeMap<i32, i64>,
-) -> Result<FetchResult, ClientError> {
-    let Reader {
-        options,
-        topic,
-        repairs,
-        ..
-    } = reader;
-    let request = fetch_request(topic.clone(), next, options.isolation, reader.wait_ms);
+    readers: &mut [Reader],
+    isolation: Isolation,
+) -> Result<Vec<FetchResult>, ClientError> {
+    let topics = readers.iter().map(|it| (it.topic.clone(), &it.next));
+    let request = fetch_topics_request(topics, isolation);
     // A retry is safe: the offsets advance only when records are printed.
     with_retries(|| {
         let response = response!(Fetch, client.call_with_reconnect(&request)?);
         check_code(response.error, "fetch", None)?;
-        if is_in_doubt(&response) {
-            check_topic_id(client, topic)?;
-        }
-        let parts = response
-            .topics
-            .into_iter()
-            .flat_map(|topic| topic.partitions);
-        let (gone, parts): (Vec<_>, Vec<_>) =
-            parts.partition(|part| part.error == ErrorCode::OffsetOutOfRange);
-        let out_of_range = gone.into_iter().map(|part| part.index).collect();
-        let (mut fetched, mut error) = (Vec::<Fetched>::new(), None);
-        for part in &parts {
-            let offset = next[&part.index];
-            match decoded(&topic.name, offset, part, options.filter.as_ref()) {
-                Ok(part) => {
-                    repairs.0.remove(&part.index);
-                    fetched.push(part)
-                }
-                Err(failure)
-                    if client.is_of_cluster()
-                        && repairs.awaits(part.index, offset, &failure, Instant::now()) => {}
-                Err(failure) if failure.retry_for > Duration::ZERO => return Err(failure),
-                Err(failure) => _ = error.get_or_insert(failure),
-            }
-        }
+        let each = readers
+            .iter_mut()
+            .map(|it| result_of(client, it, &response));
+        let results = each.collect::<Result<Vec<_>, _>>()?;
         // A fetch with an error returns at once, so pause here instead of spinning.
-        if fetched.len() < parts.len() && fetched.iter().all(|it| it.records.is_empty()) {
+        let mut partitions = results.iter().flat_map(|it| &it.partitions);
+        if results.iter().any(|it| it.has_failure) && partitions.all(|it| it.records.is_empty()) {
             thread::sleep(IDLE);
         }
-        Ok(FetchResult {
-            partitions: fetched,
-            out_of_range,
-            error,
-        })
+        Ok(results)
     })
 }
 
-/// Whether the response may be about a deleted topic, or a new topic of the same name.
-fn is_in_doubt(response: &FetchResponse) -> bool {
-    response.topics.iter().any(|response| {
-        let is_by_name = response.topic.id.is_zero();
-        (response.partitions.iter())
-            .any(|it| it.error != ErrorCode::None || (is_by_name && it.bytes() > 0))
-    })
+/// Decodes a reader's part of a response.
+fn result_of(
+    client: &mut Client,
+    reader: &mut Reader,
+    response: &FetchResponse,
+) -> Result<FetchResult, ClientError> {
+    let Reader {
+        options,
+        topic,
+        next,
+        repairs,
+        ..
+    } = reader;
+    let is_by_name = response.topics.iter().any(|it| it.topic.id.is_zero());
+    let own = response.topics.iter().map(|it| (&it.topic, &it.partitions));
+    let own = own.filter(|(it, _)| {
+        if it.id.is_zero() {
+            it.name == topic.name
+        } else {
+            it.id == topic.id
+        }
+    });
+    let parts = Vec::from_iter(own.flat_map(|(_, partitions)| partitions));
+    // The response may be about a deleted topic, or a new topic of the same name.
+    if (parts.iter()).any(|it| it.error != ErrorCode::None || (is_by_name && it.bytes() > 0)) {
+        check_topic_id(client, topic)?;
+    }
+    let mut result = FetchResult::default();
+    for part in parts {
+        if part.error == ErrorCode::OffsetOutOfRange {
+            result.out_of_range.push(part.index);
+            continue;
+        }
+        let offset = next[&part.index];
+        let outcome = decoded(&topic.name, offset, part, options.filter.as_ref());
+        result.has_failure |= outcome.is_err();
+        match outcome {
+            Ok(part) => {
+                repairs.0.remove(&part.index);
+                result.partitions.push(part)
+            }
+            Err(failure)
+                if client.is_of_cluster()
+                    && repairs.awaits(part.index, offset, &failure, Instant::now()) => {}
+            Err(failure) if failure.retry_for > Duration::ZERO => return Err(failure),
+            Err(failure) => _ = result.error.get_or_insert(failure),
+        }
+    }
+    Ok(result)
 }
 
 /// Decompresses and decodes those records of one partition that match the filter.

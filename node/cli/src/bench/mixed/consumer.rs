@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog_client::connection::BrokerConnection;
 use seedlog_client::error::ClientError;
-use seedlog_client::records::{fetch_request, FETCH_WAIT_MS};
+use seedlog_client::records::fetch_request;
 use seedlog_client::topics::{topic_ref, Isolation};
 use seedlog_core::api::{Request, Response};
 use seedlog_core::batch::BatchHeader;
@@ -60,7 +60,6 @@ impl<'a> Fetcher<'a> {
             topic_ref(&self.common.topic),
             offsets,
             Isolation::ReadUncommitted,
-            FETCH_WAIT_MS,
         );
         if let Request::Fetch(it) = &mut request {
             (it.session_id, it.session_epoch) = (self.session_id, self.session_epoch);
