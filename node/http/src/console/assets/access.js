@@ -11,7 +11,7 @@ import { badge, card, empty, failure, filterBox, gaps, heading, loaded, muted, s
 
 const NAME = { class: 'name' };
 const entity = (quota) => dialogs.entityText(quota.entity);
-const buttons = (cell) => ({ isNumber: true, cell });
+const buttons = (cell) => ({ isNumber: true, class: 'buttons', cell });
 const resource = (it) => [
   muted(it.resource.toLowerCase().replace('_', ' ')),
   ' ',
