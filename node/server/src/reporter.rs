@@ -24,6 +24,8 @@ use seedlog_handle::metrics::report::Counters;
 use seedlog_handle::status::Status;
 use tracing::Level;
 
+use crate::proxy::Proxy;
+
 /// The most rebalances that a shard logs in ten seconds. A consumer group has one for each member that joins.
 const REBALANCES_MAX: u32 = 200;
 /// The same for the events of transactions, which clients can cause at will.
@@ -86,7 +88,9 @@ impl Reporter {
         if let Some(counters) = &mut self.counters {
             counters.requests.begin(call, request, image, now);
         }
-        if let Some(action) = admin::action(request, client.0, image) {
+        // A client on a socket could use that id to fill the log with commits, and so hide other changes.
+        let is_http_admin = Proxy::owns(call.0) && client.0 == admin::HTTP_ADMIN_CLIENT_ID;
+        if let Some(action) = admin::action(request, is_http_admin, image) {
             let principal = shard.identity(call.0).map(|it| it.principal.clone());
             self.admin
                 .begin(call, request.api().name, action, client, principal);

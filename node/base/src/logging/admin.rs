@@ -283,7 +283,7 @@ fn security_change(request: &Request) -> Option<String> {
 }
 
 /// Describes a reset of offsets or the abort of a transaction. Consumers and producers send the same requests all the time,
-/// so only the client id tells them apart.
+/// so these are logged only for the admin routes.
 fn http_admin_change(request: &Request) -> Option<String> {
     Some(match request {
         Request::OffsetCommit(it) => {
@@ -303,8 +303,8 @@ fn http_admin_change(request: &Request) -> Option<String> {
     })
 }
 
-/// What this request would change, if anything.
-pub fn action(request: &Request, client_id: &str, image: &Image) -> Option<Action> {
+/// What this request would change, if anything. `is_http_admin` says that it comes from an admin route of the HTTP API.
+pub fn action(request: &Request, is_http_admin: bool, image: &Image) -> Option<Action> {
     match request {
         Request::Produce(_) | Request::Fetch(_) => None,
         Request::Metadata(it) if it.allow_auto_topic_creation => {
@@ -318,9 +318,7 @@ pub fn action(request: &Request, client_id: &str, image: &Image) -> Option<Actio
                 data_change(request, image, values)
                     .or_else(|| cluster_change(request))
                     .or_else(|| security_change(request))
-                    .or_else(|| {
-                        (client_id == HTTP_ADMIN_CLIENT_ID).then(|| http_admin_change(request))?
-                    })
+                    .or_else(|| is_http_admin.then(|| http_admin_change(request))?)
             };
             Some(Action::Change {
                 done: text(Values::Shown)?,
@@ -459,7 +457,7 @@ mod tests {
             ..Default::default()
         };
         let Some(Action::Change { failed: text, .. }) =
-            action(&Request::CreateTopics(request.clone()), "", &Image::NONE)
+            action(&Request::CreateTopics(request.clone()), false, &Image::NONE)
         else {
             panic!("no change");
         };
@@ -472,7 +470,7 @@ mod tests {
             "{text}"
         );
         request.validate_only = true;
-        assert!(action(&Request::CreateTopics(request), "", &Image::NONE).is_none());
+        assert!(action(&Request::CreateTopics(request), false, &Image::NONE).is_none());
     }
 
     #[test]

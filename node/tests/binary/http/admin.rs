@@ -1,5 +1,10 @@
 //! Tests of the routes that change the cluster: who may call them, what they do, and what the log says of them.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use seedlog_core::api::{InitProducerIdRequest, Request};
+use seedlog_net::client::Connection;
 use serde_json::{json, Value};
 
 use super::access::{as_user, secured};
@@ -176,8 +181,19 @@ fn a_preview_changes_nothing_and_an_abort_fences_its_producer() {
             &json!({"transactional_id": "import"}),
         )
     };
+    // The admin routes' client id gets no line into the log when it comes from a socket.
+    let request = Request::InitProducerId(InitProducerIdRequest {
+        transactional_id: Some("impostor".into()),
+        transaction_timeout_ms: 1_000,
+        ..Default::default()
+    });
+    let (_, frame) = Connection::new("seedlog-http-admin").request(&request);
+    let mut socket = TcpStream::connect(&broker.address).unwrap();
+    socket.write_all(&frame).unwrap();
+    socket.read_exact(&mut [0; 4]).unwrap();
     abort().ok();
-    site.logged(&["abort the transaction of import", "result=ok"]);
+    let log = site.logged(&["abort the transaction of import", "result=ok"]);
+    assert!(!log.contains("abort the transaction of impostor"));
     abort().fails(40903, "no transaction to abort");
     drop(import.stdin.take());
     assert!(!ended(import).status.success());
