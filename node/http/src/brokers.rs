@@ -150,16 +150,6 @@ impl Brokers {
         &self,
         node: NodeId,
         identity: &Identity,
-        request: Request,
-    ) -> Result<Response, ErrorCode> {
-        self.call_as(node, identity, CLIENT_ID, request).await
-    }
-
-    /// [`Brokers::call`] with this client id.
-    pub async fn call_as(
-        &self,
-        node: NodeId,
-        identity: &Identity,
         client_id: &str,
         request: Request,
     ) -> Result<Response, ErrorCode> {
@@ -195,7 +185,7 @@ impl Brokers {
         };
         let response = tokio::select! {
             biased;
-            response = self.call(node, identity, request) => response,
+            response = self.call(node, identity, CLIENT_ID, request) => response,
             () = replaced => Err(ErrorCode::RequestTimedOut),
         };
         if let Ok(response) = &response {
@@ -226,7 +216,12 @@ impl Brokers {
         }
         let request = Request::Metadata(metadata_request([topic]));
         match self
-            .call(self.handle.status.node, &Identity::BROKER, request)
+            .call(
+                self.handle.status.node,
+                &Identity::BROKER,
+                CLIENT_ID,
+                request,
+            )
             .await?
         {
             Response::Metadata(it) => match it.topics.first() {

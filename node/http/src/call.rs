@@ -1,5 +1,6 @@
 //! One admitted request, as its handler sees it.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::rc::Rc;
@@ -16,8 +17,8 @@ use hyper::http::request::Parts;
 use hyper::StatusCode;
 use seedlog_net::consumer::Isolation;
 use serde::de::DeserializeOwned;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{sleep_until, timeout, Instant};
 
 use super::client::Client;
 use super::error::ApiError;
@@ -35,6 +36,8 @@ const FETCHES_MAX: usize = 16;
 const SEARCHES_MAX: usize = 4;
 /// How long a further page waits for its turn.
 const SEARCH_WAIT: Duration = Duration::from_secs(10);
+/// A filter's shorter pause is added to its next one, because the timer cannot keep it.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// The limits that all requests share.
 pub struct Limits {
@@ -42,8 +45,7 @@ pub struct Limits {
     pub fetches: Semaphore,
     /// One permit for each worker thread. A queue for them would hold fetched records and pages outside the pool.
     pub encoders: Arc<Semaphore>,
-    /// A search with a filter holds this while it tests records, and while it pauses after that.
-    pub search_turn: Mutex<()>,
+    filters_paused_until: Cell<Instant>,
     searches: Arc<Semaphore>,
     streams: Arc<Semaphore>,
 }
@@ -54,7 +56,7 @@ impl Default for Limits {
             pool: Pool::default(),
             fetches: Semaphore::new(FETCHES_MAX),
             encoders: Arc::new(Semaphore::new(workers::threads())),
-            search_turn: Mutex::new(()),
+            filters_paused_until: Cell::new(Instant::now()),
             searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
@@ -67,6 +69,18 @@ impl Limits {
         let permit = timeout(SEARCH_WAIT, self.searches.clone().acquire_owned()).await;
         let permit = permit.ok().and_then(Result::ok);
         permit.ok_or_else(|| ApiError::unavailable("the broker is busy with other searches"))
+    }
+
+    /// Pauses a search or a tail whose filter has just worked for this time.
+    ///
+    /// A filter may read a whole topic. To spare the producers, all filters together work only half of the time.
+    pub async fn pause_filter(&self, work: Duration) {
+        let now = Instant::now();
+        let until = self.filters_paused_until.get().max(now - work) + 2 * work;
+        self.filters_paused_until.set(until);
+        if until >= now + PAUSE_MIN {
+            sleep_until(until).await;
+        }
     }
 
     /// Counts something that stays open.

@@ -23,6 +23,9 @@ const RETRY_WINDOW: Duration = Duration::from_secs(10);
 /// The most partitions in one request.
 pub const PARTITIONS_PER_REQUEST: usize = 2_000;
 pub const BACKOFF: Duration = Duration::from_millis(50);
+/// FindCoordinator's key types.
+const GROUP_KEY: i8 = 0;
+const TRANSACTION_KEY: i8 = 1;
 
 /// Repeats `attempt` while it fails with a temporary error.
 pub async fn with_retries<T>(
@@ -63,7 +66,7 @@ impl Client {
     pub async fn call_at(&self, node: NodeId, request: Request) -> Result<Response, ApiError> {
         let response = self
             .brokers
-            .call_as(node, &self.identity, self.id, request)
+            .call(node, &self.identity, self.id, request)
             .await;
         response.map_err(|_| {
             ApiError::unavailable(format!("broker {} is busy or does not respond", node.0))
@@ -88,7 +91,21 @@ impl Client {
     pub async fn topic(&self, name: &str, creates: bool) -> Result<TopicMetadata, ApiError> {
         let mut request = metadata_request([name]);
         request.allow_auto_topic_creation = creates;
+        self.describe(name, request).await
+    }
+
+    /// Describes a topic that must exist, with the client's rights on it.
+    pub async fn topic_with_operations(&self, name: &str) -> Result<TopicMetadata, ApiError> {
+        let mut request = metadata_request([name]);
         request.topic_operations = true;
+        self.describe(name, request).await
+    }
+
+    async fn describe(
+        &self,
+        name: &str,
+        request: MetadataRequest,
+    ) -> Result<TopicMetadata, ApiError> {
         with_retries(async || {
             let topics = self.metadata(request.clone()).await?.topics;
             let topic = topics.into_iter().next().unwrap_or_default();
@@ -185,12 +202,12 @@ impl Client {
 
     /// The broker that coordinates a group.
     pub async fn coordinator(&self, group: &str) -> Result<NodeId, ApiError> {
-        self.find_coordinator(0, group, &format!("group {group}"))
+        self.find_coordinator(GROUP_KEY, group, &format!("group {group}"))
             .await
     }
 
     pub async fn transaction_coordinator(&self, id: &str) -> Result<NodeId, ApiError> {
-        self.find_coordinator(1, id, &format!("transactional id {id}"))
+        self.find_coordinator(TRANSACTION_KEY, id, &format!("transactional id {id}"))
             .await
     }
 

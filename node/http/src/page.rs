@@ -1,6 +1,7 @@
 //! Encodes fetched records as JSON, up to the limits of one response.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::prelude::{Engine, BASE64_STANDARD};
 use seedlog_client::filter::Filter;
@@ -12,6 +13,8 @@ use super::json;
 
 /// The default of `max_bytes`.
 pub const BYTES: usize = 1 << 20;
+/// A page ends once its filter has skipped this many bytes. A small Fetch may expand to gigabytes.
+const SKIPPED_BYTES_MAX: usize = 8 << 20;
 
 /// The kind of response that contains a page of records.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,6 +45,17 @@ pub struct Page {
     records_left: usize,
     /// The page skips the records that do not match it.
     pub filter: Option<Arc<Filter>>,
+    skipped_bytes: usize,
+    /// The time that decoding and testing the records has taken.
+    pub work: Duration,
+}
+
+/// The size of a record's key, value and headers. Each field has at least one byte for its length.
+pub fn record_bytes(record: &Borrowed) -> usize {
+    let headers = record.headers.iter();
+    let headers = headers.flat_map(|(name, value)| [Some(*name), *value]);
+    let fields = [record.key, record.value].into_iter().chain(headers);
+    fields.map(|it| 1 + it.map_or(0, <[u8]>::len)).sum()
 }
 
 /// One record as a JSON object on one line.
@@ -60,6 +74,8 @@ impl Page {
             bytes_left: max_bytes,
             records_left: max_records.max(1),
             filter: None,
+            skipped_bytes: 0,
+            work: Duration::ZERO,
         }
     }
 
@@ -77,10 +93,10 @@ impl Page {
     }
 
     pub fn is_full(&self) -> bool {
-        !self.is_empty()
-            && (self.bytes_left == 0
-                || self.records_left == 0
-                || self.out.len() >= self.framing.encoded_bytes_max())
+        let has_no_room = self.bytes_left == 0
+            || self.records_left == 0
+            || self.out.len() >= self.framing.encoded_bytes_max();
+        (has_no_room && !self.is_empty()) || self.skipped_bytes >= SKIPPED_BYTES_MAX
     }
 
     /// The number of bytes that the page can still take.
@@ -138,7 +154,8 @@ impl Page {
 
     /// Adds a record. Returns false if it does not fit.
     pub fn add(&mut self, topic: &str, index: i32, record: &Borrowed) -> bool {
-        if self.filter.as_ref().is_some_and(|it| !it.matches(record)) {
+        if !self.is_full() && self.filter.as_ref().is_some_and(|it| !it.matches(record)) {
+            self.skipped_bytes += record_bytes(record);
             return true;
         }
         let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
@@ -201,5 +218,29 @@ impl Page {
             (Framing::Events, false) => "\n",
         });
         self.out
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_ends_when_its_filter_has_skipped_too_much() {
+        let value = vec![b'x'; SKIPPED_BYTES_MAX / 2];
+        let record = Borrowed {
+            offset: 0,
+            timestamp: 0,
+            key: None,
+            value: Some(&value),
+            headers: Vec::new(),
+        };
+        let mut page = Page::new(Format::Text, Framing::Events, BYTES, usize::MAX);
+        page.filter = Some(Arc::new("key = a".parse().unwrap()));
+        assert_eq!(
+            [(); 3].map(|()| page.add("t", 0, &record)),
+            [true, true, false]
+        );
+        assert!(page.is_empty() && page.is_full());
     }
 }

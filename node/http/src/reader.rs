@@ -147,9 +147,12 @@ fn add_records(
     position: &mut i64,
     page: &mut Page,
 ) -> Result<(), ApiError> {
-    read_records(partition, fetched, position, |record| {
+    let began = Instant::now();
+    let result = read_records(partition, fetched, position, |record| {
         page.add(&partition.topic, partition.index, &record)
-    })
+    });
+    page.work += began.elapsed();
+    result
 }
 
 /// Passes the records from `position` on to `deliver` until it refuses one, and moves the position past the others.

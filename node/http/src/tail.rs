@@ -231,8 +231,13 @@ impl Tail {
         if self.positions == *before {
             return Ok(None);
         }
+        let work = page.work;
         let events = [gaps.as_bytes(), &page.finish(), self.id_line().as_bytes()].concat();
-        self.limits.pool.hold(events).map(Some)
+        let events = self.limits.pool.hold(events);
+        if self.filter.is_some() {
+            self.limits.pause_filter(work).await;
+        }
+        events.map(Some)
     }
 
     /// Sends events until the client leaves. It reads only when the connection has taken the last ones.

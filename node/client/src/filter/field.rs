@@ -11,7 +11,7 @@ use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::text::{unquoted, Text};
+use super::text::{lossy, unquoted, Text};
 
 /// Each level of objects and arrays is parsed once more.
 const DEPTH_MAX: usize = 32;
@@ -126,6 +126,17 @@ impl Walk<'_> {
         }
     }
 
+    /// The number of the path's next steps that a field's name spells. A name may have dots, as in `http.status`.
+    fn steps_in(self, mut name: &str) -> Option<usize> {
+        for (nth, step) in self.path.iter().enumerate() {
+            name = match name.strip_prefix(step.as_str())? {
+                "" => return Some(nth + 1),
+                rest => rest.strip_prefix('.')?,
+            };
+        }
+        None
+    }
+
     fn below(self, steps: usize) -> Self {
         Walk {
             path: &self.path[steps..],
@@ -145,10 +156,7 @@ impl<'a> Visitor<'a> for Walk<'_> {
     fn visit_map<A: MapAccess<'a>>(self, mut fields: A) -> Result<bool, A::Error> {
         let mut passes = false;
         while let Some(JsonString(name)) = fields.next_key()? {
-            // A name may itself have dots, as in {"http.status": 404}.
-            let steps = name.split('.').count();
-            let path = self.path.iter().take(steps).map(String::as_str);
-            if !passes && path.eq(name.split('.')) {
+            if let Some(steps) = self.steps_in(&name).filter(|_| !passes) {
                 passes = self
                     .below(steps)
                     .passes(fields.next_value::<&RawValue>()?.get());
@@ -228,7 +236,7 @@ impl Comparison {
             Some(([0, ..], rest)) => rest,
             _ => bytes,
         };
-        let text = String::from_utf8_lossy(bytes);
+        let text = lossy(bytes);
         // A whole key, value or header need not be JSON, even if it begins with a bracket.
         if self.path.is_empty() && !text.starts_with('"') {
             return self.test.passes(&text);

@@ -1,5 +1,7 @@
 //! Finds a text in a record's key, value and headers. Case does not count, and neither do JSON's escapes and spacing.
 
+use std::borrow::Cow;
+
 use seedlog_net::records::Borrowed;
 
 const PUNCTUATION: [char; 6] = ['{', '}', '[', ']', ':', ','];
@@ -14,6 +16,11 @@ pub struct Text {
 /// The content of a JSON string.
 pub fn unquoted(text: &str) -> Option<String> {
     serde_json::from_str(text).ok()
+}
+
+/// `from_utf8` checks valid text much faster than `from_utf8_lossy` does.
+pub fn lossy(bytes: &[u8]) -> Cow<'_, str> {
+    std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
 
 /// `str::to_lowercase` would spell a final sigma differently in the text and in the record.
@@ -82,7 +89,7 @@ impl Text {
 
     /// Also finds the strings within binary formats, such as Avro.
     pub fn is_in(&self, bytes: &[u8]) -> bool {
-        let text = String::from_utf8_lossy(bytes);
+        let text = lossy(bytes);
         self.is_in_plain(&text) || (bytes.contains(&b'\\') && self.is_in_plain(&unescaped(&text)))
     }
 

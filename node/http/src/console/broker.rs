@@ -37,7 +37,7 @@ async fn connections(survey: &Survey<'_>, node: NodeId) -> Result<Value, ApiErro
         .and_then(|it| serde_json::from_str(&it.value?).ok());
     value.ok_or_else(|| {
         ApiError::unavailable(format!(
-            "broker {} runs an older build, which does not tell",
+            "broker {} runs an older build, which does not report its connections",
             node.0
         ))
     })

@@ -15,7 +15,7 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 use super::writers::Writers;
-use crate::brokers::Brokers;
+use crate::brokers::{Brokers, CLIENT_ID};
 use crate::memory::Charge;
 
 struct Inner {
@@ -95,7 +95,10 @@ impl Inner {
         } else {
             let request = Request::InitProducerId(InitProducerIdRequest::default());
             let node = brokers.handle().status.node;
-            let id = match brokers.call(node, &Identity::BROKER, request).await {
+            let id = match brokers
+                .call(node, &Identity::BROKER, CLIENT_ID, request)
+                .await
+            {
                 Ok(Response::InitProducerId(it)) if it.error == ErrorCode::None => {
                     Some(it.producer_id)
                 }

@@ -54,7 +54,11 @@ struct SearchBody {
 /// Describes a topic that the client may read, and charges the memory for its ranges.
 async fn open(call: &mut Call, name: &str) -> Result<TopicMetadata, ApiError> {
     let denied = needs_on_topic(AclOperation::Read, name);
-    let topic = call.client.topic(name, false).await.map_err(&denied)?;
+    let topic = call
+        .client
+        .topic_with_operations(name)
+        .await
+        .map_err(&denied)?;
     if topic.operations & (1 << AclOperation::Read.code()) == 0 {
         // A Fetch of no partition makes the core refuse the client, and write that to the audit log.
         let topics = vec![topic_fetch(topic_ref(name), [(-1, 0)], 0)];
@@ -142,13 +146,7 @@ pub async fn page(mut call: Call, name: &str) -> Result<Reply, ApiError> {
         order: body.order.unwrap_or(Order::Oldest),
         records_max: records_max.clamp(1, PAGE_RECORDS_MAX),
     };
-    let mut scan = Scan::new(
-        call.client.clone(),
-        call.limits.clone(),
-        query,
-        topic.id,
-        ranges,
-    );
+    let mut scan = Scan::new(&call, query, topic.id, ranges);
     let before = scan.offset_count();
     let found = scan.next_page().await?;
     let remaining = scan.offset_count();
@@ -187,13 +185,7 @@ pub async fn stream(mut call: Call, name: &str) -> Result<Reply, ApiError> {
     let topic = open(&mut call, name).await?;
     let ranges = ranges(&call.client, name, chosen(&topic, named)?, start, end).await?;
     let permit = call.limits.open_stream()?;
-    let mut scan = Scan::new(
-        call.client.clone(),
-        call.limits.clone(),
-        query,
-        topic.id,
-        ranges,
-    );
+    let mut scan = Scan::new(&call, query, topic.id, ranges);
     // The first page comes before the status, so that an early error gets its own.
     let first = scan.next_page().await?;
     let (sender, reply) = reply::stream("application/x-ndjson");

@@ -15,8 +15,8 @@ use crate::error::ApiError;
 use crate::page;
 use crate::reader::read_records;
 
-/// The most bytes that a step fetches, beyond one batch. A shard verifies them between its other requests.
-const FETCH_BYTES: i64 = 512 << 10;
+/// The most bytes that a step fetches, beyond one batch. A producer's thread may have to wait for a core during a step.
+const FETCH_BYTES: i64 = 128 << 10;
 /// A partition's first step is small, because a page needs one in every partition.
 const FIRST_FETCH_BYTES: i64 = 16 << 10;
 const FIRST_SPAN: i64 = 16;
@@ -93,12 +93,7 @@ impl Step<'_> {
 
     /// Returns false if the step has no time left for this record.
     fn test(&mut self, record: &Borrowed) -> bool {
-        let headers = record.headers.iter();
-        let headers = headers.flat_map(|(name, value)| [Some(*name), *value]);
-        let fields = [record.key, record.value].into_iter().chain(headers);
-        // Each field has at least one byte for its length.
-        let bytes = fields.map(|it| 1 + it.map_or(0, <[u8]>::len)).sum();
-        let Some(left) = self.bytes_left.checked_sub(bytes) else {
+        let Some(left) = self.bytes_left.checked_sub(page::record_bytes(record)) else {
             return false;
         };
         self.bytes_left = left;

@@ -14,10 +14,10 @@ use seedlog_core::ids::Uuid;
 use seedlog_core::image::QuotaKind;
 use seedlog_net::consumer::{fetch_request, topic_fetch, topic_ref, EARLIEST};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{sleep, sleep_until, Instant};
+use tokio::time::{sleep_until, Instant};
 
 use super::range::{Order, Query, Range, MATCH_BYTES};
-use crate::call::Limits;
+use crate::call::{Call, Limits};
 use crate::client::{with_retries, Client};
 use crate::error::{check, ApiError};
 use crate::workers;
@@ -48,16 +48,10 @@ pub struct Scan {
 }
 
 impl Scan {
-    pub fn new(
-        client: Client,
-        limits: Rc<Limits>,
-        query: Query,
-        topic_id: Uuid,
-        ranges: Vec<Range>,
-    ) -> Scan {
+    pub fn new(call: &Call, query: Query, topic_id: Uuid, ranges: Vec<Range>) -> Scan {
         let mut scan = Scan {
-            client,
-            limits,
+            client: call.client.clone(),
+            limits: call.limits.clone(),
             query: Arc::new(query),
             topic_id,
             ranges: BTreeMap::new(),
@@ -148,19 +142,13 @@ impl Scan {
             }
         };
         let fetch_work = began.elapsed().min(FETCH_WORK_MAX);
-        let limits = self.limits.clone();
-        // A filter may read a whole topic. Such searches together work only half of the time, to spare the producers.
-        let turn = match self.query.filter {
-            Some(_) => Some(limits.search_turn.lock().await),
-            None => None,
-        };
-        let began = Instant::now();
         let query = self.query.clone();
         // A small response may expand to megabytes, so every step runs on a worker.
-        let (range, result) = workers::run(usize::MAX, move || {
+        let (range, result, test_work) = workers::run(usize::MAX, move || {
+            let began = Instant::now();
             let result = range.search(&query, &fetched);
             drop(permit);
-            (range, result)
+            (range, result, began.elapsed())
         })
         .await;
         if self.waiting_bytes + range.match_bytes() > WAITING_BYTES_MAX {
@@ -168,8 +156,8 @@ impl Scan {
         }
         self.waiting_bytes += range.match_bytes();
         self.insert(range);
-        if turn.is_some() {
-            sleep(fetch_work + began.elapsed()).await;
+        if self.query.filter.is_some() {
+            self.limits.pause_filter(fetch_work + test_work).await;
         }
         result
     }
