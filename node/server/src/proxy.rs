@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 
+use seedlog_base::logging::admin::HTTP_ADMIN_CLIENT_ID;
 use seedlog_core::api::{Request, Response, SaslAuthenticateRequest, SaslHandshakeRequest};
 use seedlog_core::config::Config;
 use seedlog_core::contract::peer::{
@@ -144,8 +145,16 @@ impl Proxy {
         let conn = self.connect(turn, origin);
         let (call, request, held) = (decoded.call, decoded.request, decoded.held);
         let client = (codec.last_header().1, SocketAddr::new(address, 0));
-        turn.reporter
-            .request(turn.shard, turn.now.mono, (conn, call), &request, client);
+        // The id counts only here. A client on a socket could use it to fill the log with commits, and so hide changes.
+        let is_http_admin = client.0 == HTTP_ADMIN_CLIENT_ID;
+        turn.reporter.request(
+            turn.shard,
+            turn.now.mono,
+            (conn, call),
+            &request,
+            client,
+            is_http_admin,
+        );
         let id = client.0.to_string();
         let wants_connections = connections::is_wanted_by(&request);
         for input in [

@@ -24,8 +24,6 @@ use seedlog_handle::metrics::report::Counters;
 use seedlog_handle::status::Status;
 use tracing::Level;
 
-use crate::proxy::Proxy;
-
 /// The most rebalances that a shard logs in ten seconds. A consumer group has one for each member that joins.
 const REBALANCES_MAX: u32 = 200;
 /// The same for the events of transactions, which clients can cause at will.
@@ -83,13 +81,12 @@ impl Reporter {
         call: (ConnId, RequestId),
         request: &Request,
         client: (&str, SocketAddr),
+        is_http_admin: bool,
     ) {
         let image = shard.image().unwrap_or(&NO_IMAGE);
         if let Some(counters) = &mut self.counters {
             counters.requests.begin(call, request, image, now);
         }
-        // A client on a socket could use that id to fill the log with commits, and so hide other changes.
-        let is_http_admin = Proxy::owns(call.0) && client.0 == admin::HTTP_ADMIN_CLIENT_ID;
         if let Some(action) = admin::action(request, is_http_admin, image) {
             let principal = shard.identity(call.0).map(|it| it.principal.clone());
             self.admin

@@ -593,6 +593,7 @@ impl ShardLoop {
                     (conn, call.call),
                     &call.request,
                     client,
+                    false,
                 );
                 let input = Input::Client {
                     conn,
