@@ -27,8 +27,9 @@ def fuzz(served: Served, document: Path) -> list[list[str]]:
     command = [sys.executable, "-m", "schemathesis.cli", "--config-file", str(HERE / "schemathesis.toml"), "run",
                str(document), "--url", f"http://{served.address}", "--seed", os.environ.get("SEED", "1"),
                "--max-examples", os.environ.get("EXAMPLES", "30")]
-    environment = {**os.environ, "PYTHONPATH": str(HERE), "SCHEMATHESIS_HOOKS": "hooks", "NO_PROXY": "127.0.0.1",
-                   "PYTHONHASHSEED": "0", "HTTP_ADDRESS": served.address, "STATUS_LOG": str(log)}
+    environment = {**os.environ, "PYTHONPATH": f"{HERE}:{HERE.parent}", "SCHEMATHESIS_HOOKS": "hooks",
+                   "NO_PROXY": "127.0.0.1", "PYTHONHASHSEED": "0", "HTTP_ADDRESS": served.address,
+                   "STATUS_LOG": str(log)}
     # schemathesis reads a tail until it has an event.
     with repeating(lambda: write(served.address), 20):
         run = subprocess.run(bound(command), cwd=served.folder, env=environment, capture_output=True, text=True)

@@ -8,9 +8,10 @@ from typing import Any
 
 import schemathesis
 from api import PARTITIONS, TOPIC, call, succeed
+from harness.process import wait_until
 from schemathesis import Case, HookContext, Response
 from schemathesis.core.failures import AcceptedNegativeData, Failure
-from schemathesis.openapi.checks import RejectedPositiveData
+from schemathesis.openapi.checks import RejectedPositiveData, UseAfterFree
 
 ADDRESS = os.environ["HTTP_ADDRESS"]
 CLUSTER = succeed(ADDRESS, "GET", "/v3/clusters")["data"][0]["cluster_id"]
@@ -153,6 +154,9 @@ def after_call(context: HookContext, case: Case, response: Response) -> None:
         print(operation_id(case), response.status_code, file=log)
     if operation_id(case) == "createInstance" and response.status_code == 200:
         remember(response.json()["base_uri"].removeprefix(f"http://{ADDRESS}"))
+    if operation_id(case) == "deleteAcls" and response.status_code == 200:
+        path = response.request.path_url
+        wait_until("no ACL matches the filter of a deletion", lambda: not succeed(ADDRESS, "GET", path)["data"])
 
 
 def filter_failure(context: HookContext, failure: Failure, case: Case, response: Response) -> bool:
@@ -162,7 +166,8 @@ def filter_failure(context: HookContext, failure: Failure, case: Case, response:
     if isinstance(failure, AcceptedNegativeData) and response.status_code == 207:
         # A batch refuses an invalid entry in its list of failures, and not by its status.
         return not response.json()["failures"]
-    return True
+    # DELETE on the ACLs takes a filter, so their list remains. after_call checks that the matching ones are gone.
+    return not (isinstance(failure, UseAfterFree) and operation_id(case) == "listAcls")
 
 
 for hook in (before_call, after_call, filter_failure):
