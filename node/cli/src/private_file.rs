@@ -7,7 +7,8 @@ use std::path::Path;
 
 /// Replaces a file in `directory`. Only its owner can read it at any time, and a crash leaves the old or the new text.
 pub fn replace(directory: &Path, name: &str, text: &str) -> io::Result<()> {
-    let new = directory.join(format!("{name}.new"));
+    // Several processes may replace the file at once.
+    let new = directory.join(format!("{name}.{}.new", std::process::id()));
     // A leftover would keep its mode. If it cannot be removed, `create_new` reports that.
     let _ = fs::remove_file(&new);
     let mut file = OpenOptions::new()

@@ -150,6 +150,22 @@ fn commands_take_patterns_filters_and_profiles() {
 }
 
 #[test]
+fn one_profile_can_be_set_by_many_processes_at_once() {
+    let home = scratch_dir("profiles");
+    let set = |port| {
+        let mut command = seedlog();
+        command.args(["profile", "set", "p", "-b", &format!("127.0.0.1:{port}")]);
+        let command = command.env("XDG_CONFIG_HOME", &home).stdout(captured());
+        command.spawn().expect("started")
+    };
+    for process in Vec::from_iter((1..=32).map(set)) {
+        assert!(ended(process).status.success());
+    }
+    assert_eq!(contents(&home.join("seedlog/profiles")).len(), 1);
+    std::fs::remove_dir_all(&home).expect("removed");
+}
+
+#[test]
 fn a_terminal_gets_headings_and_no_control_characters() {
     assert!(!session("terminal", on_terminal).contains(['\x1b', '\x07']));
 }
