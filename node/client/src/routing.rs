@@ -4,6 +4,7 @@
 //! single broker is always reached at the bootstrap address, which may be a tunnel.
 
 use std::collections::btree_map::{BTreeMap, Entry};
+use std::mem;
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -17,6 +18,11 @@ use crate::security::Security;
 
 /// Leaders are fetched from in turn, and all their fetch waits together take at most this long.
 const ROUND_MS: i32 = 100;
+
+/// FindCoordinator's key type for a group.
+pub const GROUP_KEY: i8 = 0;
+/// FindCoordinator's key type for a transactional id.
+pub const TRANSACTION_KEY: i8 = 1;
 
 /// Something that has a coordinator.
 #[derive(Clone, Debug)]
@@ -314,8 +320,8 @@ impl Client {
             return Ok(known);
         }
         let (key_type, kind, key) = match self.coordinated.clone() {
-            Some(Coordinated::Group(id)) => (0, "group", id),
-            Some(Coordinated::TransactionalId(id)) => (1, "transactional id", id),
+            Some(Coordinated::Group(id)) => (GROUP_KEY, "group", id),
+            Some(Coordinated::TransactionalId(id)) => (TRANSACTION_KEY, "transactional id", id),
             None => return Err(ClientErrorKind::NoBroker.into()),
         };
         let what = format!("coordinator of {kind} {key}");
@@ -424,10 +430,10 @@ impl Client {
     fn fetch(&mut self, request: &FetchRequest) -> Result<Response, ClientError> {
         let mut all = FetchResponse::default();
         let mut shares = BTreeMap::<_, Vec<_>>::new();
-        for topic in &request.topics {
-            for (leader, partitions) in
-                self.by_leader(&topic.topic, &topic.partitions, |it| it.index)?
-            {
+        let mut request = request.clone();
+        for mut topic in mem::take(&mut request.topics) {
+            let partitions = mem::take(&mut topic.partitions);
+            for (leader, partitions) in self.by_leader(&topic.topic, &partitions, |it| it.index)? {
                 let mut share = topic.clone();
                 share.partitions = partitions;
                 shares.entry(leader).or_default().push(share);

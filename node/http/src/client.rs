@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use seedlog_client::position::Position;
 use seedlog_client::response;
+use seedlog_client::routing::{GROUP_KEY, TRANSACTION_KEY};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
@@ -23,9 +24,6 @@ const RETRY_WINDOW: Duration = Duration::from_secs(10);
 /// The most partitions in one request.
 pub const PARTITIONS_PER_REQUEST: usize = 2_000;
 pub const BACKOFF: Duration = Duration::from_millis(50);
-/// FindCoordinator's key types.
-const GROUP_KEY: i8 = 0;
-const TRANSACTION_KEY: i8 = 1;
 
 /// Repeats `attempt` while it fails with a temporary error.
 pub async fn with_retries<T>(
@@ -46,7 +44,7 @@ pub async fn with_retries<T>(
 pub struct Client {
     pub brokers: Rc<Brokers>,
     pub identity: Identity,
-    /// The client id of [`Client::call_at`].
+    /// The client id of [`Client::call_at`], which sends every request that the audit log records.
     pub id: &'static str,
     /// The isolation level of fetches and of offset lookups.
     pub isolation: Isolation,

@@ -1,5 +1,6 @@
 //! Tests of a cluster of three brokers, in three processes and in one, and the helpers that start such clusters.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -106,6 +107,49 @@ fn records_and_a_group_outlive_a_killed_leader() {
     for broker in &mut brokers {
         assert_eq!(stop(broker, "-TERM"), Some(0));
     }
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_consumer_of_several_topics_outlives_one_of_their_leaders() {
+    let data = scratch_dir("several-topics");
+    let each = [1, 2, 3].map(|id| {
+        let more = "--cluster-id test --format-if-empty";
+        spawned(&mut member(&data.join(id.to_string()), 8900, id, more))
+    });
+    let mut brokers = Vec::from(each.map(ready));
+    for topic in ["a", "b"] {
+        let create = format!("topic create {topic} --partitions 3 --replication-factor 3");
+        client(&brokers[0], &words(&create));
+    }
+    // Each value names its own topic, partition and offset, and the topics' offsets differ.
+    let places = [("a", 0), ("a", 1), ("a", 2), ("b", 1), ("b", 2), ("b", 2)];
+    let mut ends = BTreeMap::new();
+    let mut produce_round = |broker: &Broker| {
+        BTreeSet::from(places.map(|(topic, index)| {
+            let end = ends.entry((topic, index)).or_insert(0);
+            let value = format!("{topic} {index} {end}");
+            *end += 1;
+            let produce = format!("produce {topic} -p {index}");
+            client_with(broker, &words(&produce), value.as_bytes());
+            value
+        }))
+    };
+    let before = produce_round(&brokers[0]);
+    let mut consumer = seedlog();
+    consumer.args(words("consume a b --meta -n 12 -b"));
+    let mut consumer = spawned(consumer.arg(&brokers[0].address));
+    let lines = BufReader::new(consumer.process.stdout.take().expect("piped")).lines();
+    let mut printed = lines.map_while(Result::ok).map(|line| {
+        let fields = Vec::from_iter(line.split('\t'));
+        assert_eq!(fields[..3].join(" "), fields[5]);
+        fields[5].to_string()
+    });
+    assert_eq!(BTreeSet::from_iter(printed.by_ref().take(6)), before);
+    assert_eq!(stop(&mut brokers[1], "-KILL"), None);
+    let after = produce_round(&brokers[2]);
+    assert_eq!(BTreeSet::from_iter(printed), after);
+    drop(brokers);
     fs::remove_dir_all(&data).expect("removed");
 }
 

@@ -26,6 +26,7 @@ use seedlog_client::topics::{
 };
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
 use seedlog_core::work::plain;
 use seedlog_net::consumer::{read_partition, ReadError, ReadLimits};
 use seedlog_net::records::Record;
@@ -285,7 +286,7 @@ fn consume_alone(
             break;
         }
         check_output_open()?;
-        print_more(client, options, &mut readers, printed)?;
+        print_more(client, &mut readers, printed)?;
         // The first topics may fill a response, so each comes first in turn.
         readers.rotate_left(1);
     }
@@ -307,7 +308,7 @@ fn consume_in_group(
         reader.next = member.positions();
         reader.keep_unread();
         if !reader.next.is_empty() {
-            let outcome = print_more(client, reader.options, slice::from_mut(reader), printed);
+            let outcome = print_more(client, slice::from_mut(reader), printed);
             member.advance(mem::take(&mut reader.next));
             outcome?;
         } else if reader.options.until_end && member.is_settled(client)? {
@@ -327,14 +328,13 @@ fn check_output_open() -> Result<(), CommandError> {
     }
 }
 
-/// Fetches once and prints the records.
+/// Fetches once and prints the records. There must be a reader.
 fn print_more(
     client: &mut Client,
-    options: &Consume,
     readers: &mut [Reader],
     printed: &mut Printed,
 ) -> Result<(), CommandError> {
-    let results = fetch(client, readers, options.isolation)?;
+    let results = fetch(client, readers)?;
     let mut first_error = None;
     for (reader, mut fetched) in readers.iter_mut().zip(results) {
         first_error = first_error.or(fetched.error.take());
@@ -426,20 +426,20 @@ fn skip_to(
 }
 
 /// Fetches all topics with one request for each leader. Returns a result for each reader.
-fn fetch(
-    client: &mut Client,
-    readers: &mut [Reader],
-    isolation: Isolation,
-) -> Result<Vec<FetchResult>, ClientError> {
+fn fetch(client: &mut Client, readers: &mut [Reader]) -> Result<Vec<FetchResult>, ClientError> {
     let topics = readers.iter().map(|it| (it.topic.clone(), &it.next));
-    let request = fetch_topics_request(topics, isolation);
+    let request = fetch_topics_request(topics, readers[0].options.isolation);
     // A retry is safe: the offsets advance only when records are printed.
     with_retries(|| {
         let response = response!(Fetch, client.call_with_reconnect(&request)?);
         check_code(response.error, "fetch", None)?;
+        let mut by_topic = BTreeMap::<_, Vec<_>>::new();
+        for it in response.topics {
+            by_topic.entry(it.topic).or_default().extend(it.partitions);
+        }
         let each = readers
             .iter_mut()
-            .map(|it| result_of(client, it, &response));
+            .map(|it| result_of(client, it, &mut by_topic));
         let results = each.collect::<Result<Vec<_>, _>>()?;
         // A fetch with an error returns at once, so pause here instead of spinning.
         let mut partitions = results.iter().flat_map(|it| &it.partitions);
@@ -450,11 +450,11 @@ fn fetch(
     })
 }
 
-/// Decodes a reader's part of a response.
+/// Takes a reader's partitions out of a response, and decodes them.
 fn result_of(
     client: &mut Client,
     reader: &mut Reader,
-    response: &FetchResponse,
+    by_topic: &mut BTreeMap<TopicRef, Vec<PartitionFetched>>,
 ) -> Result<FetchResult, ClientError> {
     let Reader {
         options,
@@ -463,22 +463,17 @@ fn result_of(
         repairs,
         ..
     } = reader;
-    let is_by_name = response.topics.iter().any(|it| it.topic.id.is_zero());
-    let own = response.topics.iter().map(|it| (&it.topic, &it.partitions));
-    let own = own.filter(|(it, _)| {
-        if it.id.is_zero() {
-            it.name == topic.name
-        } else {
-            it.id == topic.id
-        }
-    });
-    let parts = Vec::from_iter(own.flat_map(|(_, partitions)| partitions));
+    // A leader names the topic by its id or, in an older version, by its name.
+    let mut take = |name, id| by_topic.remove(&TopicRef { name, id }).unwrap_or_default();
+    let mut parts = take(topic.name.clone(), Uuid::default());
+    let has_records_by_name = parts.iter().any(|it| it.bytes() > 0);
+    parts.extend(take(String::new(), topic.id));
     // The response may be about a deleted topic, or a new topic of the same name.
-    if (parts.iter()).any(|it| it.error != ErrorCode::None || (is_by_name && it.bytes() > 0)) {
+    if has_records_by_name || parts.iter().any(|it| it.error != ErrorCode::None) {
         check_topic_id(client, topic)?;
     }
     let mut result = FetchResult::default();
-    for part in parts {
+    for part in &parts {
         if part.error == ErrorCode::OffsetOutOfRange {
             result.out_of_range.push(part.index);
             continue;
