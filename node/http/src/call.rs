@@ -36,7 +36,7 @@ const FETCHES_MAX: usize = 16;
 const SEARCHES_MAX: usize = 4;
 /// How long a further page waits for its turn.
 const SEARCH_WAIT: Duration = Duration::from_secs(10);
-/// A filter's shorter pause is added to its next one, because the timer cannot keep it.
+/// The timer cannot keep a shorter pause. Such pauses add up while filters are busy, and lapse when they are idle.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// The limits that all requests share.

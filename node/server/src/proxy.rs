@@ -26,7 +26,7 @@ use seedlog_net::server::Connection;
 use tokio::sync::oneshot;
 
 use crate::peers::Peers;
-use crate::reporter::Reporter;
+use crate::reporter::{Reporter, Requester};
 
 /// Sets these connections' ids apart from those of the shard's sockets.
 const CONN_BIT: u64 = 1 << 47;
@@ -144,18 +144,17 @@ impl Proxy {
         };
         let conn = self.connect(turn, origin);
         let (call, request, held) = (decoded.call, decoded.request, decoded.held);
-        let client = (codec.last_header().1, SocketAddr::new(address, 0));
-        // The id counts only here. A client on a socket could use it to fill the log with commits, and so hide changes.
-        let is_http_admin = client.0 == HTTP_ADMIN_CLIENT_ID;
-        turn.reporter.request(
-            turn.shard,
-            turn.now.mono,
-            (conn, call),
-            &request,
-            client,
-            is_http_admin,
-        );
-        let id = client.0.to_string();
+        let client_id = codec.last_header().1;
+        let requester = Requester {
+            client_id,
+            address: SocketAddr::new(address, 0),
+            // The admin routes' client id counts only here. A client on a socket could use it to fill the log with
+            // commits, and so hide changes.
+            is_http_admin: client_id == HTTP_ADMIN_CLIENT_ID,
+        };
+        turn.reporter
+            .request(turn.shard, turn.now.mono, (conn, call), &request, requester);
+        let id = client_id.to_string();
         let wants_connections = connections::is_wanted_by(&request);
         for input in [
             Input::ClientId { conn, id },

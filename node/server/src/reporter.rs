@@ -29,6 +29,15 @@ const REBALANCES_MAX: u32 = 200;
 /// The same for the events of transactions, which clients can cause at will.
 const TRANSACTIONS_MAX: u32 = 100;
 
+/// Who has sent a request.
+#[derive(Clone, Copy)]
+pub struct Requester<'a> {
+    pub client_id: &'a str,
+    pub address: SocketAddr,
+    /// The request comes from an admin route of the HTTP API.
+    pub is_http_admin: bool,
+}
+
 /// What stands for the metadata until a shard has it.
 static NO_IMAGE: Image = Image::NONE;
 
@@ -73,21 +82,21 @@ impl Reporter {
         }
     }
 
-    /// A request was decoded. `client` is its client id and its connection's remote address.
+    /// A request was decoded.
     pub fn request(
         &mut self,
         shard: &Shard,
         now: Instant,
         call: (ConnId, RequestId),
         request: &Request,
-        client: (&str, SocketAddr),
-        is_http_admin: bool,
+        requester: Requester,
     ) {
         let image = shard.image().unwrap_or(&NO_IMAGE);
         if let Some(counters) = &mut self.counters {
             counters.requests.begin(call, request, image, now);
         }
-        if let Some(action) = admin::action(request, is_http_admin, image) {
+        if let Some(action) = admin::action(request, requester.is_http_admin, image) {
+            let client = (requester.client_id, requester.address);
             let principal = shard.identity(call.0).map(|it| it.principal.clone());
             self.admin
                 .begin(call, request.api().name, action, client, principal);

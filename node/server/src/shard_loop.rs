@@ -36,7 +36,7 @@ use crate::journal_startup::JournalAdmission;
 use crate::logins::Logins;
 use crate::peers::Peers;
 use crate::proxy::{self, Proxy};
-use crate::reporter::Reporter;
+use crate::reporter::{Reporter, Requester};
 use crate::sockets::{self, ClientSocket, ShardSockets, Tasks};
 
 /// The fairness limits of one turn: connections polled, and request bytes decoded per connection.
@@ -586,14 +586,17 @@ impl ShardLoop {
         }
         Ok(match decoded {
             Some(call) => {
-                let client = (codec.last_header().1, peer);
+                let requester = Requester {
+                    client_id: codec.last_header().1,
+                    address: peer,
+                    is_http_admin: false,
+                };
                 self.reporter.request(
                     &self.shard,
                     now.mono,
                     (conn, call.call),
                     &call.request,
-                    client,
-                    false,
+                    requester,
                 );
                 let input = Input::Client {
                     conn,

@@ -18,7 +18,7 @@ pub fn unquoted(text: &str) -> Option<String> {
     serde_json::from_str(text).ok()
 }
 
-/// `from_utf8` checks valid text much faster than `from_utf8_lossy` does.
+/// Like `String::from_utf8_lossy`, with `from_utf8`'s fast path for ASCII.
 pub fn lossy(bytes: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }

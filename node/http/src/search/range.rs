@@ -15,7 +15,7 @@ use crate::error::ApiError;
 use crate::page;
 use crate::reader::read_records;
 
-/// The most bytes that a step fetches, beyond one batch. A producer's thread may have to wait for a core during a step.
+/// The most bytes that a step fetches, beyond one batch. Larger steps raise the latency of producers.
 const FETCH_BYTES: i64 = 128 << 10;
 /// A partition's first step is small, because a page needs one in every partition.
 const FIRST_FETCH_BYTES: i64 = 16 << 10;
