@@ -37,6 +37,18 @@ fn has_ids(request: &Request) -> bool {
     }
 }
 
+/// Decodes the part of a response's frame that follows its correlation id.
+pub(crate) fn read_response(api: &Api, version: i16, frame: Bytes) -> Result<Response, Malformed> {
+    let mut reader = Reader::new(frame, version, api.form(version));
+    reader.skip_tagged()?;
+    let mut response = Response::read(api.key, &mut reader)?;
+    compat::response_read(&mut response, version);
+    if reader.remaining() > 0 {
+        return Err(Malformed("bytes follow the message"));
+    }
+    Ok(response)
+}
+
 /// One connection, as a client sees it.
 #[derive(Clone, Debug)]
 pub struct Connection {
@@ -204,14 +216,7 @@ impl Connection {
             .pending
             .remove(&correlation)
             .ok_or(Malformed("a response matches no request"))?;
-        let mut reader = Reader::new(frame, version, api.form(version));
-        reader.skip_tagged()?;
-        let mut response = Response::read(api.key, &mut reader)?;
-        compat::response_read(&mut response, version);
-        if reader.remaining() > 0 {
-            return Err(Malformed("bytes follow the message").into());
-        }
-        Ok((correlation, response))
+        Ok((correlation, read_response(api, version, frame)?))
     }
 }
 

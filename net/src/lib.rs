@@ -17,3 +17,5 @@ pub mod peer;
 pub mod proxy;
 pub mod records;
 pub mod server;
+#[doc(hidden)]
+pub mod tap;

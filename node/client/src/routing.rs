@@ -247,6 +247,7 @@ impl Client {
             Request::OffsetCommit(_)
             | Request::OffsetFetch(_)
             | Request::ConsumerGroupHeartbeat(_)
+            | Request::LeaveGroup(_)
             | Request::ConsumerGroupDescribe(_)
             | Request::DescribeGroups(_)
             | Request::DeleteGroups(_)
