@@ -10,6 +10,7 @@ from pathlib import Path
 # A crate must pass at least so many tests, so that none drop out unseen.
 FLOORS = {
     "base": 38,
+    "chaos": 7,
     "cli": 40,
     "client": 9,
     "core": 520,
@@ -18,10 +19,11 @@ FLOORS = {
     "handle": 5,
     "http": 9,
     "net": 214,
-    "node": 232,
+    "node": 246,
     "offline": 3,
     "server": 33,
     "sim": 380,
+    "test": 1,
 }
 # A floor that the count exceeds by more than this share, and by more than a few tests, guards too little.
 SLACK = 0.1

@@ -9,6 +9,7 @@ mod acl;
 mod advice;
 mod arguments;
 mod bench;
+mod chaos;
 mod cluster;
 mod command_config;
 mod confirmation;
@@ -153,6 +154,9 @@ enum Command {
         #[command(subcommand)]
         command: Bench,
     },
+    /// Test an application against three brokers that fail on purpose, and report what it did wrong.
+    #[command(after_long_help = chaos::EXIT_CODES)]
+    Chaos(Box<chaos::Chaos>),
     /// Print a shell completion script: source <(seedlog completions bash)
     Completions {
         /// Shell to generate the script for.
@@ -207,6 +211,10 @@ fn fail(error: &CommandError, matches: &ArgMatches) -> ExitCode {
 
 /// Parses the command line and runs the command. [`CommandError::exit_code`] defines the exit codes.
 pub fn run() -> ExitCode {
+    seedlog_chaos::guard::run_if_asked().unwrap_or_else(run_command)
+}
+
+fn run_command() -> ExitCode {
     let (mut arguments, matches) = Arguments::parse(Cli::command);
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if let Err(error) = target::check_address(&matches) {
@@ -245,6 +253,7 @@ pub fn run() -> ExitCode {
                 )
             })
         }
+        Command::Chaos(flags) => return chaos::run(&flags),
         Command::Bench { command } => bench::run(&command),
         Command::Cluster(options) => cluster::run(&options),
         Command::Group { command, printing } => group::run(&command, printing.output()),

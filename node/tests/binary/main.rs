@@ -5,6 +5,7 @@
 mod access;
 mod balance;
 mod bench;
+mod chaos;
 mod check;
 mod cluster;
 mod command_config;

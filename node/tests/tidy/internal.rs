@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::repository::{assert_none, code, node_crates, samples, sources, words, File};
 
+/// The one crate that other programs use.
+const PUBLIC: &str = "node/test-cluster";
 const FIRST_LINE: &str = "//! Internal to the `seedlog` binary: this crate offers no API.\n";
 
 /// Finds crate roots that lack the notice that the crate is internal.
@@ -48,6 +50,7 @@ fn the_crates_of_the_node_are_internal() {
     let files = Vec::from_iter(
         node_crates()
             .iter()
+            .filter(|it| *it != PUBLIC)
             .flat_map(|it| sources(&format!("{it}/src/"))),
     );
     assert_none(unmarked(&files));

@@ -1,0 +1,256 @@
+//! The supervisor's own Kafka requests. They go to a listener that has no relay, so the history does not see them.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use seedlog_client::cluster::{quorum, TIMEOUT_MS};
+use seedlog_client::error::{check_code, check_response, first_error, with_retries, ClientError};
+use seedlog_client::routing::Client;
+use seedlog_client::security::Security;
+use seedlog_client::topics::{create_topic, describe_partitions, describe_topic, metadata};
+use seedlog_client::{groups, transactions};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::partition_of;
+use seedlog_core::ids::NodeId;
+use seedlog_net::consumer::TopicPartition;
+
+use crate::error::ChaosError;
+use crate::story::{Topic, BROKERS};
+
+/// How long the brokers have to start, or to catch up after faults.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The member epoch by which a member leaves a consumer group (KIP-848).
+const LEAVE_EPOCH: i32 = -1;
+
+/// The addresses of some brokers.
+#[derive(Clone, Debug)]
+pub struct Admin(pub Vec<String>);
+
+impl Admin {
+    /// Runs blocking requests on another thread.
+    pub async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce(&mut Client) -> Result<T, ChaosError> + Send + 'static,
+    ) -> Result<T, ChaosError> {
+        if self.0.is_empty() {
+            return Err(ChaosError::Failed("no broker is up".into()));
+        }
+        blocking(move || work(&mut with_retries(|| connect(&self.0.join(",")))?)).await
+    }
+
+    /// Waits until each broker knows all others, and sees every replica in sync.
+    pub async fn wait_until_whole(self) -> Result<(), ChaosError> {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        blocking(move || {
+            for address in &self.0 {
+                while let Err(why) = check_whole(address) {
+                    if Instant::now() > deadline {
+                        let seconds = RECOVERY_TIMEOUT.as_secs();
+                        return Err(ChaosError::Failed(format!(
+                            "the cluster is not ready after {seconds} s: {why}"
+                        )));
+                    }
+                    thread::sleep(Duration::from_millis(5));
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let outcome = tokio::task::spawn_blocking(work).await;
+    outcome.unwrap_or_else(|it| std::panic::resume_unwind(it.into_panic()))
+}
+
+fn connect(addresses: &str) -> Result<Client, ClientError> {
+    Client::connect_quickly(addresses, &Security::default())
+        .map_err(ClientError::retriable_if_unreachable)
+}
+
+fn check_whole(address: &str) -> Result<(), ChaosError> {
+    let client = &mut connect(address)?;
+    let known = client.brokers()?.len();
+    if known < BROKERS {
+        return Err(ChaosError::Failed("not all brokers have registered".into()));
+    }
+    for topic in metadata(client, None)? {
+        if let Some(it) = topic
+            .partitions
+            .iter()
+            .find(|it| it.leader.0 < 0 || it.isr.len() < it.replicas.len())
+        {
+            return Err(ChaosError::Failed(format!(
+                "{}/{} lacks a replica in its ISR",
+                topic.name(),
+                it.index
+            )));
+        }
+    }
+    Ok(())
+}
+
+pub fn create(client: &mut Client, topic: &Topic) -> Result<(), ClientError> {
+    let configs = topic.configs.clone();
+    create_topic(
+        client,
+        &topic.name,
+        topic.partitions,
+        topic.replicas,
+        configs,
+    )?;
+    // Each broker must know the topic before a client asks for it.
+    let request = Request::Metadata(seedlog_net::consumer::metadata_request([&topic.name[..]]));
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
+    while client
+        .call_all(&request)
+        .is_ok_and(|all| all.iter().any(|it| first_error(it) != ErrorCode::None))
+        && Instant::now() < deadline
+    {
+        thread::sleep(Duration::from_millis(2));
+    }
+    Ok(())
+}
+
+pub fn controller(client: &mut Client) -> Result<NodeId, ClientError> {
+    Ok(with_retries(|| quorum(client))?.leader)
+}
+
+/// Describes a partition once it has a leader.
+pub fn partition(
+    client: &mut Client,
+    key: &TopicPartition,
+) -> Result<PartitionMetadata, ClientError> {
+    with_retries(|| {
+        let found = describe_partitions(client, &key.topic, Some(key.index))?
+            .partitions
+            .remove(0);
+        let error = if found.leader.0 < 0 {
+            ErrorCode::LeaderNotAvailable
+        } else {
+            ErrorCode::None
+        };
+        check_code(error, &key.to_string(), None).map(|()| found)
+    })
+}
+
+/// The partition of an internal topic that holds this group or transactional id.
+pub fn coordinator_partition(
+    client: &mut Client,
+    topic: &str,
+    name: &str,
+) -> Result<TopicPartition, ClientError> {
+    let count = describe_topic(client, topic)?.partitions.len();
+    Ok(TopicPartition::new(
+        topic,
+        partition_of(name, count as u32) as i32,
+    ))
+}
+
+/// Makes a replica the preferred leader, and elects it.
+pub fn elect(
+    client: &mut Client,
+    key: &TopicPartition,
+    replicas: &[NodeId],
+    node: NodeId,
+) -> Result<(), ClientError> {
+    let others = replicas.iter().copied().filter(|it| *it != node);
+    let partitions = vec![PartitionTarget {
+        index: key.index,
+        replicas: Some([node].into_iter().chain(others).collect()),
+    }];
+    let name = key.topic.clone();
+    let reorder = Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
+        timeout_ms: TIMEOUT_MS,
+        topics: vec![TopicTargets {
+            name: name.clone(),
+            partitions,
+        }],
+        ..Default::default()
+    });
+    let elect = Request::ElectLeaders(ElectLeadersRequest {
+        election_type: ELECTION_PREFERRED,
+        topics: Some(vec![TopicElections {
+            name,
+            partitions: vec![key.index],
+        }]),
+        timeout_ms: TIMEOUT_MS,
+    });
+    for request in [reorder, elect] {
+        match with_retries(|| {
+            check_response(&client.call_with_reconnect(&request)?, &key.to_string())
+        }) {
+            Err(error) if error.code() != ErrorCode::ElectionNotNeeded => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// A member of a group.
+#[derive(Debug)]
+pub struct Member {
+    pub group: String,
+    pub id: String,
+    pub client: String,
+    is_classic: bool,
+}
+
+/// The members of a group, in the order of their ids.
+pub fn members(client: &mut Client, group: &str) -> Result<Vec<Member>, ClientError> {
+    client.find_coordinator(group)?;
+    let Some(described) = groups::describe_one(client, group, false)? else {
+        return Ok(Vec::new());
+    };
+    let mut members = Vec::from_iter(described.members.into_iter().map(|it| Member {
+        group: group.into(),
+        id: it.id,
+        client: it.client,
+        is_classic: described.protocol == "classic",
+    }));
+    members.sort_by(|a, b| a.id.cmp(&b.id));
+    Ok(members)
+}
+
+/// Leaves the group in a member's name. To the member, that looks like the end of its session.
+pub fn evict(client: &mut Client, member: &Member) -> Result<(), ClientError> {
+    let (group_id, member_id) = (member.group.clone(), member.id.clone());
+    client.find_coordinator(&group_id)?;
+    let request = if member.is_classic {
+        let members = vec![LeavingMember {
+            member_id,
+            group_instance_id: None,
+        }];
+        Request::LeaveGroup(LeaveGroupRequest {
+            group_id,
+            members,
+            ..Default::default()
+        })
+    } else {
+        Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
+            group_id,
+            member_id,
+            member_epoch: LEAVE_EPOCH,
+            ..Default::default()
+        })
+    };
+    let subject = format!("member {} of group {}", member.id, member.group);
+    with_retries(|| check_response(&client.call_with_reconnect(&request)?, &subject))
+}
+
+/// The transactions that no producer has ended yet.
+pub fn open_transactions(client: &mut Client) -> Result<Vec<DescribedTransaction>, ClientError> {
+    let filters = ListTransactionsRequest {
+        states: transactions::OPEN_STATES.map(String::from).into(),
+        ..Default::default()
+    };
+    let listed = transactions::list(client, filters)?;
+    let each = listed
+        .iter()
+        .map(|it| transactions::describe(client, &it.transactional_id));
+    let mut open = each.collect::<Result<Vec<_>, _>>()?;
+    open.retain(|it| transactions::OPEN_STATES.contains(&&it.state[..]));
+    Ok(open)
+}

@@ -1,0 +1,110 @@
+//! Writes a story's input records at an even pace, so that the faults meet an application at work.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::process::Stdio;
+use std::time::Duration;
+
+use tokio::io::AsyncWriteExt;
+use tokio::process::ChildStdin;
+use tokio::sync::watch;
+use tokio::time::{sleep_until, Instant};
+
+use crate::admin::Admin;
+use crate::cluster::{log_end, Paths};
+use crate::error::ChaosError;
+use crate::process::{self, Process};
+use crate::story::Feed;
+
+const EXAMPLE: &str = r#"{"key": "a", "value": "b"}"#;
+/// A longer line is passed on in pieces.
+const PIECE_BYTES: u64 = 1 << 20;
+
+/// A feed whose file is open.
+pub struct Feeder {
+    feed: Feed,
+    file: Option<BufReader<File>>,
+}
+
+impl Feeder {
+    pub fn open(feed: &Feed) -> Result<Feeder, ChaosError> {
+        let file = feed.file.as_ref().map(|path| {
+            let opened = File::open(path).map(BufReader::new);
+            let readable = opened.and_then(|mut it| it.fill_buf().map(drop).map(|()| it));
+            readable.map_err(|it| ChaosError::Usage(format!("{}: {it}", path.display())))
+        });
+        Ok(Feeder {
+            file: file.transpose()?,
+            feed: feed.clone(),
+        })
+    }
+
+    /// Pipes the records into `seedlog produce`. Once `is_over` is set, the rest of a file follows at once.
+    pub async fn run(
+        mut self,
+        paths: Paths,
+        admin: Admin,
+        is_over: watch::Receiver<bool>,
+    ) -> Result<(), ChaosError> {
+        let topic = self.feed.topic.clone();
+        let path = paths.logs.join(format!("feed-{topic}.log"));
+        let log = File::create(&path).map_err(ChaosError::io(path.display()))?;
+        let mut command = process::seedlog(&paths.binary);
+        command.args([
+            "produce",
+            "--format",
+            "json",
+            "-b",
+            &admin.0.join(","),
+            "--",
+            &topic,
+        ]);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(log);
+        let failed = || ChaosError::io(format!("cannot feed {topic}"));
+        let producer = Process::spawn(&mut command).map_err(failed())?;
+        let written = match producer.take_stdin() {
+            Some(input) => self.write(input, is_over).await,
+            None => Ok(()),
+        };
+        match producer.exited().await {
+            0 => written.map_err(failed()),
+            _ => Err(ChaosError::Failed(format!(
+                "cannot feed {topic}; each line must be a record, such as {EXAMPLE}\n{}",
+                log_end(&path)
+            ))),
+        }
+    }
+
+    async fn write(
+        &mut self,
+        mut input: ChildStdin,
+        mut is_over: watch::Receiver<bool>,
+    ) -> io::Result<()> {
+        let (began, mut line) = (Instant::now(), Vec::new());
+        let topic = &self.feed.topic;
+        for number in 0u64.. {
+            let due = began + Duration::from_secs_f64(number as f64 / f64::from(self.feed.rate));
+            let is_over = tokio::select! {
+                biased;
+                _ = is_over.wait_for(|it| *it) => true,
+                () = sleep_until(due) => false,
+            };
+            line.clear();
+            match &mut self.file {
+                Some(file) => _ = file.take(PIECE_BYTES).read_until(b'\n', &mut line)?,
+                None if is_over => {}
+                None => line.extend(
+                    format!("{{\"key\":\"{topic}-{number}\",\"value\":\"{number}\"}}\n").bytes(),
+                ),
+            }
+            if line.is_empty() {
+                break;
+            }
+            input.write_all(&line).await?;
+        }
+        Ok(())
+    }
+}

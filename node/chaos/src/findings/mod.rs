@@ -1,0 +1,83 @@
+//! Compares the history with the brokers' logs, and finds what the application did wrong.
+//!
+//! A false accusation is worse than a missed mistake. Where the evidence allows an innocent reading, there is no error.
+
+pub mod copies;
+mod copy_causes;
+pub mod exits;
+mod finding;
+pub mod groups;
+mod producers;
+mod settings;
+pub mod transactions;
+
+use seedlog_client::error::ClientError;
+use seedlog_client::routing::Client;
+use seedlog_net::consumer::Offsets;
+
+use crate::history::History;
+use crate::story::ExpectedCopy;
+pub use finding::{records, Finding, Level, Seconds, Span};
+
+/// What the checks have to go by, apart from the logs.
+pub struct Evidence {
+    pub history: History,
+    pub copies: Vec<ExpectedCopy>,
+    pub settled: Option<Settled>,
+}
+
+/// The application has had its time to catch up after the faults.
+#[derive(Debug)]
+pub struct Settled {
+    /// The ends of the logs when the faults ended.
+    pub due: Offsets,
+    /// What its groups had left when its time was over.
+    pub lags: groups::Lags,
+}
+
+#[derive(Debug, Default)]
+pub struct Findings {
+    pub found: Vec<Finding>,
+    /// What could not be checked, and why.
+    pub unchecked: Vec<String>,
+}
+
+pub fn find(client: &mut Client, evidence: &Evidence) -> Result<Findings, ClientError> {
+    let (history, mut findings) = (&evidence.history, Findings::default());
+    findings.found.extend(producers::find(client, history)?);
+    findings.found.extend(groups::skipped(client, history)?);
+    if let Some(settled) = &evidence.settled {
+        findings.found.extend(groups::stalls(
+            client,
+            history,
+            &settled.due,
+            &settled.lags,
+        )?);
+        findings.unchecked.extend(groups::unchecked(history));
+    }
+    for copy in &evidence.copies {
+        let comparison =
+            copies::compare(client, copy, evidence.settled.as_ref().map(|it| &it.due))?;
+        findings.found.extend(comparison.findings(copy, history));
+        findings.unchecked.extend(comparison.unchecked);
+    }
+    findings.found.extend(settings::find(history));
+    if history.produces.untracked > 0 {
+        let count = records(history.produces.untracked, ["was", "were"]);
+        findings.unchecked.push(format!(
+            "{count} not followed after a fault, because too many came before"
+        ));
+    }
+    if history.commits.has_dropped_jumps {
+        findings.unchecked.push(
+            "some commits were not checked for skipped records, because too many came before"
+                .into(),
+        );
+    }
+    if history.names.is_full() {
+        findings.unchecked.push(
+            "some partitions and groups were not followed, because there were too many".into(),
+        );
+    }
+    Ok(findings)
+}

@@ -1,0 +1,230 @@
+//! Looks for the batches that a fault has touched in the logs: `duplicate`, `resent` and `given-up`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_client::error::ClientError;
+use seedlog_client::routing::Client;
+use seedlog_client::topics::Isolation;
+use seedlog_net::consumer::TopicPartition;
+
+use super::finding::{records, Cause, Finding, Seconds};
+use crate::history::{Activity, Did, Fingerprint, History, Suspect};
+use crate::kind::Kind;
+use crate::logs::Log;
+
+/// The most copies of one record whose places are kept.
+const PLACES_MAX: usize = 4;
+/// A producer may retry this many other batches before it comes to a failed one.
+const IN_FLIGHT: usize = 5;
+
+/// The copies of a record in a log.
+#[derive(Debug, Default)]
+struct Copies {
+    count: usize,
+    /// Partitions and offsets.
+    places: Vec<(i32, i64)>,
+}
+
+impl Copies {
+    fn add(&mut self, index: i32, offset: i64) {
+        self.count += 1;
+        if self.places.len() < PLACES_MAX {
+            self.places.push((index, offset));
+        }
+    }
+}
+
+/// What the log has of one key and value.
+#[derive(Debug, Default)]
+struct Content {
+    copies: Copies,
+    /// How often a fault has touched it.
+    attempts: usize,
+}
+
+/// What a topic's log has of the suspects' records.
+#[derive(Debug, Default)]
+struct Found {
+    by_content: BTreeMap<u64, Content>,
+    /// The copies from the first failed attempt on, by [`Fingerprint::exact`].
+    by_exact: BTreeMap<u64, Copies>,
+    has_gaps: bool,
+}
+
+fn search(
+    client: &mut Client,
+    history: &History,
+    topic: &str,
+    suspects: &[&Suspect],
+) -> Result<Found, ClientError> {
+    let mut found = Found::default();
+    for it in suspects.iter().flat_map(|it| &it.records) {
+        found.by_content.entry(it.content).or_default().attempts += 1;
+        found.by_exact.entry(it.exact).or_default();
+    }
+    let mut log = Log::open(client, topic, Isolation::ReadUncommitted)?;
+    log.read_all(client, |index, record| {
+        let it = Fingerprint::of(topic, index, record);
+        if let Some(content) = found.by_content.get_mut(&it.content) {
+            content.copies.add(index, record.offset);
+        }
+        let floor = history
+            .produces
+            .retries
+            .get(&it.exact)
+            .map_or(0, |it| it.suspect.floor);
+        if let Some(copies) = found
+            .by_exact
+            .get_mut(&it.exact)
+            .filter(|_| record.offset >= floor)
+        {
+            copies.add(index, record.offset);
+        }
+    })?;
+    found.has_gaps = log.has_gaps || log.bounds.is_empty();
+    Ok(found)
+}
+
+/// Whether a fault has killed the producer before it could retry.
+fn was_killed(history: &History, suspect: &Suspect) -> bool {
+    let (timeline, origin) = (&history.timeline, &suspect.origin);
+    let has_moved_on = || {
+        let later = timeline.activities.iter().filter(|it| {
+            (&it.did, &it.partition) == (&Did::Produce, &suspect.partition)
+                && (it.origin.incarnation, &it.origin.client)
+                    == (origin.incarnation, &origin.client)
+                && it.origin.at > suspect.ended_at
+        });
+        later.count() > IN_FLIGHT
+    };
+    timeline.kills.contains_key(&origin.incarnation) && !has_moved_on()
+}
+
+/// Whether a restart or a rebalance lies between a batch and its last copy. The application then repeats its work.
+fn was_reprocessed(history: &History, suspect: &Suspect, places: &BTreeSet<(i32, i64)>) -> bool {
+    let has_copy = |it: &&Activity| {
+        let (partition, offsets) = (&it.partition, &it.offsets);
+        (&it.did, &partition.topic) == (&Did::Produce, &suspect.partition.topic)
+            && places
+                .range((partition.index, offsets.start)..(partition.index, offsets.end))
+                .next()
+                .is_some()
+    };
+    history
+        .timeline
+        .activities
+        .iter()
+        .rfind(has_copy)
+        .is_none_or(|copy| {
+            let cause = history.timeline.cause_of(&copy.origin);
+            copy.origin.incarnation != suspect.origin.incarnation
+                || cause.is_some_and(|it| it.name == "evict")
+        })
+}
+
+/// Judges one record. Returns the kind of its finding, and its copies.
+fn judge<'a>(
+    history: &History,
+    found: &'a Found,
+    suspect: &Suspect,
+    record: &Fingerprint,
+) -> Option<(Kind, &'a Copies)> {
+    let (content, exact) = (
+        found.by_content.get(&record.content)?,
+        found.by_exact.get(&record.exact)?,
+    );
+    match history.produces.retries.get(&record.exact) {
+        Some(it) if it.is_sent_again && it.explained > 0 && exact.count > it.explained => {
+            return std::ptr::eq(&*it.suspect, suspect).then_some((Kind::Duplicate, exact));
+        }
+        _ => {}
+    }
+    match content.copies.count {
+        0 if !suspect.is_acknowledged && !found.has_gaps => Some((Kind::GivenUp, &content.copies)),
+        // With more copies than attempts, the application writes this content anyway.
+        count if exact.count > 0 && (2..=content.attempts + 1).contains(&count) => {
+            Some((Kind::Resent, &content.copies))
+        }
+        _ => None,
+    }
+}
+
+fn finding(kind: Kind, suspect: &Suspect, count: u64, places: BTreeSet<(i32, i64)>) -> Finding {
+    let (partition, fate) = (&suspect.partition, &suspect.fate);
+    let (summary, sequel, remedy) = match kind {
+        Kind::Duplicate => (
+            format!("{} in {partition} twice", records(count, ["is", "are"])),
+            "The broker had written the batch, and the producer sent it again without a producer id.",
+            "Set enable.idempotence=true, so that the broker recognises a retry.",
+        ),
+        Kind::Resent => (
+            format!("{} written to {} again", records(count, ["was", "were"]), partition.topic),
+            "Its records were written in the end, and equal keys and values came as new records too.",
+            "Leave retries to the producer: wait for its result, and do not send again after a timeout. \
+             Ignore this if the repeat is meant.",
+        ),
+        _ => (
+            format!("{} sent to {partition}, but not written", records(count, ["was", "were"])),
+            "No retry has succeeded.",
+            "Allow retries, flush the producer before the program ends, and check the result of each send.",
+        ),
+    };
+    let mut finding = Finding::new(kind, summary, remedy);
+    let at = Seconds(suspect.origin.at);
+    finding.evidence = format!("A Produce at {at} {fate}. {sequel}");
+    if places.is_empty() {
+        finding.evidence += &format!(" The batch belongs at offset {} or later.", suspect.floor);
+    }
+    (finding.client, finding.at) = (Some(suspect.origin.client.to_string()), Some(at));
+    finding.fault = suspect.fault.as_deref().map(Cause::from);
+    for (index, offset) in places {
+        finding.add_offsets(
+            &TopicPartition::new(&partition.topic, index),
+            offset..offset + 1,
+        );
+    }
+    finding
+}
+
+pub fn find(client: &mut Client, history: &History) -> Result<Vec<Finding>, ClientError> {
+    let mut by_topic = BTreeMap::<&str, Vec<&Suspect>>::new();
+    for suspect in &history.produces.suspects {
+        by_topic
+            .entry(&suspect.partition.topic)
+            .or_default()
+            .push(suspect);
+    }
+    let mut findings = Vec::new();
+    for (topic, suspects) in by_topic {
+        let found = search(client, history, topic, &suspects)?;
+        // A record that has failed several times is reported for the first.
+        let mut reported = BTreeSet::new();
+        for suspect in suspects {
+            let mut by_kind = BTreeMap::<Kind, (u64, BTreeSet<_>)>::new();
+            for record in &suspect.records {
+                let Some((kind, copies)) = judge(history, &found, suspect, record) else {
+                    continue;
+                };
+                let identity = if kind == Kind::Duplicate {
+                    record.exact
+                } else {
+                    record.content
+                };
+                if reported.insert(identity) {
+                    let (count, places) = by_kind.entry(kind).or_default();
+                    *count += 1;
+                    places.extend(&copies.places);
+                }
+            }
+            by_kind.retain(|kind, (_, places)| match kind {
+                Kind::Resent => !was_reprocessed(history, suspect, places),
+                Kind::GivenUp => !was_killed(history, suspect),
+                _ => true,
+            });
+            let each = by_kind.into_iter();
+            findings
+                .extend(each.map(|(kind, (count, places))| finding(kind, suspect, count, places)));
+        }
+    }
+    Ok(findings)
+}

@@ -1,0 +1,48 @@
+//! Finds the transactions that the application has left open.
+
+use seedlog_client::error::{with_retries, ClientError};
+use seedlog_client::routing::Client;
+use seedlog_client::transactions::{open_in, partitions, Producer};
+
+use super::finding::{Cause, Finding};
+use crate::admin;
+use crate::history::History;
+use crate::kind::Kind;
+
+/// Aborts the open transactions of an application that has ended, because they would hide later records from the last
+/// read. Returns a finding for each.
+pub fn abort_open(client: &mut Client, history: &History) -> Result<Vec<Finding>, ClientError> {
+    let mut findings = Vec::new();
+    for transaction in admin::open_transactions(client)? {
+        let id = &transaction.transactional_id;
+        let remedy = "Commit or abort before the program ends. Keep one transactional.id for each instance, so that a \
+                      restart aborts what its predecessor has left.";
+        let mut finding = Finding::new(
+            Kind::OpenTransaction,
+            format!("the transaction of {id} is still open"),
+            remedy,
+        );
+        finding.evidence = format!(
+            "It holds up read_committed consumers until its timeout of {} ms.",
+            transaction.timeout_ms
+        );
+        finding.client = history
+            .transactional_ids
+            .get(&id[..])
+            .map(ToString::to_string);
+        finding.fault = history.timeline.strikes.back().map(|it| Cause::from(&**it));
+        for key in partitions(&transaction) {
+            let open = with_retries(|| open_in(client, &key))?.into_iter();
+            for it in open.filter(|it| it.producer_id == transaction.producer_id) {
+                finding.add_offsets(
+                    &key,
+                    it.current_txn_start_offset..it.current_txn_start_offset + 1,
+                );
+            }
+        }
+        // In the other states the outcome is decided, and only its markers are missing.
+        findings.extend((transaction.state == "Ongoing").then_some(finding));
+        Producer::init(client, id, transaction.timeout_ms)?;
+    }
+    Ok(findings)
+}

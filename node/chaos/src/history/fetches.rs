@@ -1,0 +1,90 @@
+//! Tracks the offsets that were sent to clients.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use seedlog_core::api::{FetchRequest, FetchResponse};
+use seedlog_core::batch::{BatchHeader, Marker};
+use seedlog_net::consumer::TopicPartition;
+
+use super::call::{Outcome, Setting};
+use super::names::Partition;
+use super::offset_set::OffsetSet;
+use super::timeline::Did;
+use crate::logs;
+
+/// The most open transactions that are tracked for one connection.
+const TRANSACTIONS_MAX: usize = 100;
+
+#[derive(Clone, Debug, Default)]
+pub struct Fetches {
+    /// A Fetch names no group, so this holds the offsets of all readers.
+    sent: BTreeMap<Partition, OffsetSet>,
+    pub records: u64,
+    /// The records that had been sent before.
+    pub refetched: u64,
+}
+
+impl Fetches {
+    /// The parts of a range that no client was sent.
+    pub fn unsent(&self, partition: &TopicPartition, within: Range<i64>) -> Vec<Range<i64>> {
+        let sent = self.sent.get(partition);
+        sent.unwrap_or(&OffsetSet::default()).gaps(within)
+    }
+
+    pub(super) fn record(
+        &mut self,
+        outcome: &mut Outcome,
+        request: &FetchRequest,
+        response: &FetchResponse,
+    ) {
+        for topic in &response.topics {
+            for part in topic.partitions.iter().filter(|it| it.bytes() > 0) {
+                let partition = outcome.names.partition(&topic.topic, part.index);
+                let (Some(partition), Ok(batches)) = (partition, logs::batches(part)) else {
+                    continue;
+                };
+                let sent = self.sent.entry(partition.clone()).or_default();
+                let mut offsets: Option<Range<i64>> = None;
+                for (header, batch) in &batches {
+                    let known = sent.insert(header.base_offset..header.next_offset());
+                    if !header.is_control() {
+                        self.records += header.record_count as u64;
+                        self.refetched += known.min(header.record_count as u64);
+                    }
+                    offsets.get_or_insert(header.base_offset..0).end = header.next_offset();
+                    if request.isolation == 0 && header.is_transactional() {
+                        find_aborted(outcome, &partition, header, batch);
+                    }
+                }
+                if let Some(offsets) = offsets {
+                    let activity = outcome.activity(Did::Fetch, &partition, offsets);
+                    outcome.timeline.record(activity);
+                }
+            }
+        }
+    }
+
+    pub(super) fn forget_topic(&mut self, topic: &str) {
+        self.sent.retain(|it, _| it.topic != topic);
+    }
+}
+
+/// Notes it if a read_uncommitted consumer gets the abort marker of records that it has got.
+fn find_aborted(outcome: &mut Outcome, partition: &Partition, header: &BatchHeader, batch: &Bytes) {
+    let (open, key) = (
+        &mut outcome.connection.transactions,
+        (partition.clone(), header.producer_id),
+    );
+    if header.is_control() {
+        let is_abort = Marker::parse(batch).is_some_and(|it| !it.is_commit);
+        if let Some(offsets) = open.remove(&key).filter(|_| is_abort) {
+            let activity = outcome.activity(Did::Fetch, partition, offsets);
+            outcome.note_setting(Setting::ReadUncommitted, &activity);
+        }
+    } else if open.len() < TRANSACTIONS_MAX {
+        open.entry(key)
+            .or_insert(header.base_offset..header.next_offset());
+    }
+}

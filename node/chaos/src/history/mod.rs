@@ -1,0 +1,152 @@
+//! The history of a run: what clients have sent, what they were told, and which faults have struck.
+//!
+//! Every part has a bound. When one is reached, the history forgets old events or stops tracking new names. That can
+//! hide a finding, but never causes one.
+
+mod call;
+mod commits;
+mod fetches;
+mod names;
+mod offset_set;
+mod produces;
+mod timeline;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::{Request, Response};
+use seedlog_core::error_code::ErrorCode;
+
+use call::Outcome;
+pub use call::{Call, Connection, Setting};
+pub use commits::{Commits, Group};
+pub use fetches::Fetches;
+pub use names::{Name, Names};
+pub use produces::{Fingerprint, Produces, Suspect};
+pub use timeline::{Activity, Did, Lane, Origin, Strike, Timeline};
+
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    pub timeline: Timeline,
+    pub names: Names,
+    pub produces: Produces,
+    pub fetches: Fetches,
+    pub commits: Commits,
+    /// The first sign of each risky setting.
+    pub settings: BTreeMap<(Setting, Name), Activity>,
+    /// The client that last took each transactional id.
+    pub transactional_ids: BTreeMap<Name, Name>,
+}
+
+impl History {
+    /// A request has arrived.
+    pub fn request(
+        &mut self,
+        connection: &mut Connection,
+        client_id: &str,
+        request: Request,
+    ) -> Call {
+        if *connection.client != *client_id {
+            connection.client = timeline::client_name(client_id);
+        }
+        let origin = self.timeline.origin(&connection.client);
+        self.commits
+            .note_request(&mut self.names, &origin, &request);
+        let mut floors = Vec::new();
+        match &request {
+            Request::Produce(it) => floors = self.produces.floors(&mut self.names, it),
+            Request::InitProducerId(it) => {
+                let id = it
+                    .transactional_id
+                    .as_deref()
+                    .and_then(|it| self.names.name(it));
+                self.transactional_ids
+                    .extend(id.map(|it| (it, origin.client.clone())));
+            }
+            _ => {}
+        }
+        Call {
+            origin,
+            request,
+            is_forwarded: false,
+            floors,
+        }
+    }
+
+    /// The client gets this response, or none because its connection has closed.
+    pub fn outcome(
+        &mut self,
+        connection: &mut Connection,
+        call: &Call,
+        response: Option<&Response>,
+    ) {
+        let mut outcome = Outcome {
+            connection,
+            call,
+            response,
+            names: &mut self.names,
+            timeline: &mut self.timeline,
+            settings: &mut self.settings,
+        };
+        match (&call.request, response) {
+            (Request::Produce(it), _) => self.produces.record(&mut outcome, it),
+            (Request::Fetch(it), Some(Response::Fetch(fetched))) => {
+                self.fetches.record(&mut outcome, it, fetched)
+            }
+            (Request::OffsetCommit(_) | Request::TxnOffsetCommit(_), _) => {
+                self.commits.record(&mut outcome, &self.fetches)
+            }
+            (_, Some(Response::Metadata(it))) => self.names.learn(it),
+            (_, Some(Response::JoinGroup(it))) if it.error == ErrorCode::None => {
+                let text = format!("joins generation {} of its group", it.generation_id);
+                self.timeline
+                    .note(Lane::Client(call.origin.client.clone()), text);
+            }
+            _ => self.forget_deleted(call, response),
+        }
+        let mut errors = BTreeSet::new();
+        response.inspect(|it| it.for_each_error(|code| _ = errors.insert(code)));
+        // Every new member gets this one.
+        errors.remove(&ErrorCode::MemberIdRequired);
+        for code in errors {
+            let api = call.request.api().name;
+            let text = format!("{api} gets {}", code.name());
+            self.timeline.last_error = Some((call.origin.clone(), api, code));
+            self.timeline
+                .note(Lane::Client(call.origin.client.clone()), text);
+        }
+    }
+
+    /// Forgets what a request may have deleted, so that a new topic or group of the same name starts afresh.
+    fn forget_deleted(&mut self, call: &Call, response: Option<&Response>) {
+        let (mut errors, mut is_in_doubt) = (0, false);
+        response.inspect(|it| {
+            it.for_each_error(|code| {
+                errors += 1;
+                is_in_doubt |= code == ErrorCode::RequestTimedOut;
+            })
+        });
+        let is_refused = |items: usize| errors >= items && !is_in_doubt;
+        match &call.request {
+            Request::DeleteTopics(it) if !is_refused(it.topics.len()) => {
+                for topic in &it.topics {
+                    let name = topic.name.clone().or_else(|| self.names.topic_of(topic.id));
+                    self.forget_topic(&name.unwrap_or_default());
+                }
+            }
+            Request::DeleteGroups(it) if !is_refused(it.groups.len()) => it
+                .groups
+                .iter()
+                .for_each(|it| self.commits.forget_group(it)),
+            Request::OffsetDelete(it) => self.commits.forget_group(&it.group_id),
+            _ => {}
+        }
+    }
+
+    fn forget_topic(&mut self, topic: &str) {
+        self.names.forget_topic(topic);
+        self.produces.forget_topic(topic);
+        self.fetches.forget_topic(topic);
+        self.commits.forget_topic(topic);
+        self.timeline.forget_topic(topic);
+    }
+}

@@ -1,0 +1,199 @@
+//! The latest events of a run, with their times.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use seedlog_core::error_code::ErrorCode;
+
+use super::names::{Name, Partition};
+
+/// The most characters of a client id that are kept.
+const CLIENT_ID_CHARS: usize = 64;
+const STRIKES_MAX: usize = 2_000;
+const NOTES_MAX: usize = 1_000;
+const ACTIVITIES_MAX: usize = 100_000;
+/// A client's note is counted with an equal one among so many before it.
+const REPEAT_WINDOW: usize = 4;
+/// A consumer has rejoined its group and committed within about this time.
+const RECENT: Duration = Duration::from_secs(5);
+
+/// Who has sent a request, and when.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    pub client: Name,
+    pub at: Duration,
+    /// How often the application had been started again by then.
+    pub incarnation: u32,
+}
+
+/// Whom an event concerns.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    Node(usize),
+    App,
+    Client(Name),
+}
+
+impl Lane {
+    pub fn client(id: &str) -> Lane {
+        Lane::Client(client_name(id))
+    }
+}
+
+pub(super) fn client_name(id: &str) -> Name {
+    String::from_iter(id.chars().take(CLIENT_ID_CHARS)).into()
+}
+
+/// A fault that has struck.
+#[derive(Debug)]
+pub struct Strike {
+    pub at: Duration,
+    /// The fault's word, such as `crash`.
+    pub name: &'static str,
+    /// Its line, and what it has struck if the line does not say that.
+    pub text: String,
+    pub lanes: Vec<Lane>,
+    pub until: OnceLock<Duration>,
+    /// Whether it has struck a single request, and no process, leader or member.
+    pub is_of_request: bool,
+}
+
+/// An event that is no fault.
+#[derive(Clone, Debug)]
+pub struct Note {
+    pub at: Duration,
+    pub lane: Lane,
+    pub text: String,
+    pub count: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Did {
+    Produce,
+    Fetch,
+    /// It names the group.
+    Commit(Name),
+}
+
+/// Records that a client has written, been sent, or committed.
+#[derive(Clone, Debug)]
+pub struct Activity {
+    pub origin: Origin,
+    pub did: Did,
+    pub partition: Partition,
+    pub offsets: Range<i64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
+    /// The time of the first request, from which all times count.
+    pub began: Option<Instant>,
+    pub incarnation: u32,
+    pub strikes: VecDeque<Arc<Strike>>,
+    /// How many faults of each name have struck.
+    pub counts: BTreeMap<&'static str, u64>,
+    /// The faults that have killed an incarnation of the application.
+    pub kills: BTreeMap<u32, Arc<Strike>>,
+    pub notes: VecDeque<Note>,
+    /// The latest request that has got an error, with the name of its API.
+    pub last_error: Option<(Origin, &'static str, ErrorCode)>,
+    pub activities: VecDeque<Activity>,
+}
+
+fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, most: usize) {
+    if queue.len() == most {
+        queue.pop_front();
+    }
+    queue.push_back(item);
+}
+
+impl Timeline {
+    pub fn now(&self) -> Duration {
+        self.began.map(|it| it.elapsed()).unwrap_or_default()
+    }
+
+    pub(super) fn origin(&mut self, client: &Name) -> Origin {
+        self.began.get_or_insert_with(Instant::now);
+        Origin {
+            client: client.clone(),
+            at: self.now(),
+            incarnation: self.incarnation,
+        }
+    }
+
+    /// Records that a fault strikes now. [`Timeline::end`] records its end.
+    pub fn strike(&mut self, name: &'static str, text: String, lanes: Vec<Lane>) -> Arc<Strike> {
+        let strike = Arc::new(Strike {
+            at: self.now(),
+            name,
+            text,
+            is_of_request: name != "evict" && matches!(lanes[..], [Lane::Client(_)]),
+            lanes,
+            until: OnceLock::new(),
+        });
+        *self.counts.entry(name).or_default() += 1;
+        push_bounded(&mut self.strikes, strike.clone(), STRIKES_MAX);
+        strike
+    }
+
+    pub fn end(&self, strike: &Strike) {
+        strike.until.get_or_init(|| self.now());
+    }
+
+    /// Records that this fault kills the application.
+    pub fn kill(&mut self, strike: &Arc<Strike>) {
+        self.kills.insert(self.incarnation, strike.clone());
+        if self.kills.len() > STRIKES_MAX {
+            self.kills.pop_first();
+        }
+    }
+
+    /// The latest fault that passes the filter.
+    pub fn last_strike(&self, filter: impl Fn(&Strike) -> bool) -> Option<Arc<Strike>> {
+        self.strikes.iter().rev().find(|it| filter(it)).cloned()
+    }
+
+    /// The fault before a client's request. A recent one that has changed a group's members explains more than others.
+    pub fn cause_of(&self, origin: &Origin) -> Option<Arc<Strike>> {
+        let is_recent = |it: &Strike| {
+            it.at <= origin.at && it.until.get().is_none_or(|it| *it + RECENT >= origin.at)
+        };
+        let of_members =
+            self.last_strike(|it| is_recent(it) && (it.name == "evict" || it.lanes == [Lane::App]));
+        of_members.or_else(|| self.last_strike(|it| it.at <= origin.at))
+    }
+
+    pub fn note(&mut self, lane: Lane, text: String) {
+        let (at, last_fault) = (self.now(), self.strikes.back().map(|it| it.at));
+        let window = if lane == Lane::App { 0 } else { REPEAT_WINDOW };
+        let mut recent = self.notes.iter_mut().rev().take(window);
+        match recent.find(|it| it.lane == lane && it.text == text && Some(it.at) >= last_fault) {
+            Some(equal) => equal.count += 1,
+            None => push_bounded(
+                &mut self.notes,
+                Note {
+                    at,
+                    lane,
+                    text,
+                    count: 1,
+                },
+                NOTES_MAX,
+            ),
+        }
+    }
+
+    pub(super) fn record(&mut self, activity: Activity) {
+        push_bounded(&mut self.activities, activity, ACTIVITIES_MAX);
+    }
+
+    /// Whether older activities were dropped.
+    pub fn is_truncated(&self) -> bool {
+        self.activities.len() == ACTIVITIES_MAX
+    }
+
+    pub(super) fn forget_topic(&mut self, topic: &str) {
+        self.activities.retain(|it| it.partition.topic != topic);
+    }
+}

@@ -1,0 +1,37 @@
+//! Internal to the `seedlog` binary: this crate offers no API.
+//!
+//! `seedlog chaos`: runs a user's program against three brokers that fail on purpose, and reports its mistakes.
+//!
+//! The brokers are ordinary `seedlog start` processes, and have no switch for faults. `faults.rs` strikes them with
+//! signals and admin requests, as a [`story`] or a seed says. A relay stands before each broker (`relay/`). It loses,
+//! delays and refuses requests, and records what clients have sent and been told (`history/`). `findings/` compares
+//! that history with the brokers' logs, and `report/` presents the result. `run.rs` takes one run through its phases.
+//!
+//! One thread runs all of this. Only the blocking Kafka client (`admin.rs`) runs on others.
+#![allow(missing_docs, reason = "the crate offers no API")]
+
+mod admin;
+mod app;
+mod cluster;
+mod control;
+pub mod error;
+mod faults;
+mod feed;
+mod findings;
+pub mod guard;
+mod history;
+mod kind;
+mod logs;
+pub mod options;
+mod port;
+mod process;
+mod refusals;
+mod relay;
+mod report;
+mod run;
+pub mod runner;
+mod scratch;
+mod settle;
+pub mod story;
+mod strike;
+mod supervisor;

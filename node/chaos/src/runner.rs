@@ -1,0 +1,185 @@
+//! Sets up each run, and cleans up after it however it ends.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use seedlog_server::signals::Signals;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::sync::watch;
+use tokio::task::{spawn_local, LocalSet};
+
+use crate::app::{Addresses, App};
+use crate::cluster::{advertised, public_port, Cluster, Paths};
+use crate::error::ChaosError;
+use crate::faults::Faults;
+use crate::feed::Feeder;
+use crate::options::Options;
+use crate::relay::Relay;
+use crate::report::Report;
+use crate::scratch::{self, Scratch};
+use crate::story::{Line, Story, BROKERS};
+use crate::strike::Striker;
+use crate::supervisor::Supervisor;
+use crate::{control, guard};
+
+use crate::run::Run;
+
+/// Carries out runs, one after another.
+pub struct Runner {
+    options: Options,
+    story: Story,
+    binary: PathBuf,
+    /// `None` only while it is dropped.
+    runtime: Option<Runtime>,
+    /// Counts the signals that ask to stop.
+    signals: watch::Receiver<u32>,
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        // After an error, a blocking request may still be retrying.
+        self.runtime
+            .take()
+            .into_iter()
+            .for_each(Runtime::shutdown_background);
+    }
+}
+
+impl Runner {
+    pub fn new(options: Options, story: Story) -> Result<Runner, ChaosError> {
+        story.check(!options.command.is_empty())?;
+        if !guard::has_own_proc() {
+            return Err(ChaosError::Failed(
+                "/proc is missing, or belongs to another PID namespace".into(),
+            ));
+        }
+        let binary = std::env::current_exe().map_err(ChaosError::io("cannot find this program"))?;
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(ChaosError::io("cannot start a runtime"))?;
+        let listening = runtime.block_on(async { Signals::listen() });
+        let mut incoming = listening.map_err(ChaosError::io("cannot install signal handlers"))?;
+        let (count, signals) = watch::channel(0);
+        runtime.spawn(async move {
+            loop {
+                incoming.recv().await;
+                count.send_modify(|it| *it += 1);
+            }
+        });
+        Ok(Runner {
+            options,
+            story,
+            binary,
+            runtime: Some(runtime),
+            signals,
+        })
+    }
+
+    /// Carries out one run, and prints its report. Returns whether it has passed. `folder` is its place in `--out`.
+    pub fn run(&self, seed: Option<u64>, folder: &str) -> Result<bool, ChaosError> {
+        let scratch = Scratch::create()?;
+        let out = self.options.out.as_ref().map(|it| it.join(folder));
+        let saved = out
+            .as_deref()
+            .map(|it| self.save_story(it, seed))
+            .transpose()?;
+        let paths = Paths {
+            binary: self.binary.clone(),
+            data: scratch.path().into(),
+            logs: out.clone().unwrap_or(scratch.path().into()),
+        };
+        let runtime = self.runtime.as_ref().expect("it is not dropped");
+        let report = LocalSet::new().block_on(runtime, self.supervise(&paths, seed, saved))?;
+        // Nobody may read the terminal any more, and the exit code still counts.
+        let _ = io::stderr().write_all(report.text().as_bytes());
+        if let Some(out) = out {
+            for (name, text) in [
+                ("report.json", report.json()),
+                ("timeline.html", report.page()),
+            ] {
+                fs::write(out.join(name), text)
+                    .map_err(ChaosError::io(out.join(name).display()))?;
+            }
+        }
+        match *self.signals.borrow() {
+            // A signal is the usual end of a cluster without a command.
+            1.. if !self.options.command.is_empty() => Err(ChaosError::Interrupted),
+            _ => Ok(report.passed),
+        }
+    }
+
+    fn save_story(&self, out: &Path, seed: Option<u64>) -> Result<File, ChaosError> {
+        let (path, mut text) = (out.join("story.chaos"), self.story.text());
+        if let Some(seed) = seed {
+            text += &format!("# The faults of seed {seed} that have struck follow.\n");
+            text += "# In another run, some may find no target.\nallow not-struck\n";
+        }
+        // An earlier run's verdict must not pass for this one's.
+        ["report.json", "timeline.html"]
+            .iter()
+            .for_each(|it| _ = fs::remove_file(out.join(it)));
+        let file = fs::create_dir_all(out).and_then(|()| File::create(&path));
+        let written = file.and_then(|mut it| it.write_all(text.as_bytes()).map(|()| it));
+        written.map_err(ChaosError::io(path.display()))
+    }
+
+    async fn signal(&self, count: u32) {
+        let _ = self.signals.clone().wait_for(|it| *it >= count).await;
+    }
+
+    /// Starts the brokers, and ends all processes however the run ends.
+    async fn supervise(
+        &self,
+        paths: &Paths,
+        seed: Option<u64>,
+        saved: Option<File>,
+    ) -> Result<Report, ChaosError> {
+        let feeds = self.story.lines().filter_map(|line| match line {
+            Line::Feed(it) => Some(Feeder::open(it)),
+            _ => None,
+        });
+        let feeders = feeds.collect::<Result<_, _>>()?;
+        let (relay, (failures, mut failure)) = (Rc::<Relay>::default(), unbounded_channel());
+        let control = public_port(&self.options, BROKERS)?;
+        let listener = control.listen().map_err(ChaosError::io(format!(
+            "cannot listen on {}",
+            control.address
+        )))?;
+        let striker = Striker {
+            cluster: Cluster::start(&self.options, paths, &relay, &failures)?,
+            app: App::default(),
+            relay,
+            failures,
+        };
+        let token = scratch::token()?;
+        let addresses = Addresses {
+            bootstrap: striker.cluster.bootstrap.clone(),
+            control: format!("http://{}/{token}", advertised(&self.options, &control)),
+        };
+        let supervisor = Rc::new(Supervisor::new(
+            Faults::new(striker, saved),
+            seed,
+            self.story.duration(),
+        ));
+        spawn_local(control::serve(supervisor.clone(), listener, token));
+        let run = Run {
+            options: &self.options,
+            story: &self.story,
+            supervisor: &supervisor,
+            paths,
+        };
+        let outcome = tokio::select! {
+            biased;
+            Some(error) = failure.recv() => Err(error),
+            () = self.signal(2) => Err(ChaosError::Interrupted),
+            outcome = run.carry_out(&addresses, feeders, self.signal(1)) => outcome,
+        };
+        let striker = &supervisor.faults.striker;
+        for service in striker.app.service().iter().chain(&striker.cluster.brokers) {
+            service.retire().await;
+        }
+        outcome
+    }
+}

@@ -1,0 +1,146 @@
+//! Gives the application time to catch up after the faults.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use seedlog_base::logging::writer::report_error;
+use seedlog_client::error::ClientError;
+use seedlog_client::routing::Client;
+use seedlog_client::topics::Isolation;
+use seedlog_net::consumer::{Offsets, TopicPartition};
+use tokio::time::sleep;
+
+use crate::admin;
+use crate::error::ChaosError;
+use crate::findings::groups::{consumed, lags, Lags};
+use crate::findings::{copies, Evidence, Settled};
+use crate::logs::Log;
+use crate::supervisor::Supervisor;
+
+const POLL: Duration = Duration::from_millis(200);
+/// After this time without progress, the user is told why the run goes on.
+const HINT: Duration = Duration::from_secs(8);
+/// The default for how long the application may make no progress.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+/// The same for a group's first commit, and for missing records that the application has committed and copied past.
+/// Clients commit every 5 s by default.
+const SHORT_PATIENCE: Duration = Duration::from_secs(6);
+
+/// What the application has yet to do.
+#[derive(Debug, PartialEq)]
+struct Backlog {
+    lags: Lags,
+    /// The inputs of `expect copy` that have no output.
+    missing: u64,
+    /// Whether the application has committed and copied past everything that is missing.
+    has_moved_on: bool,
+    /// Whether there are records, and a group has not committed yet.
+    awaits_commit: bool,
+    /// The open transactions, by id and start time.
+    transactions: BTreeSet<(String, i64)>,
+}
+
+/// The ends of the topics that the application uses, or is expected to. It cannot read beyond an open transaction.
+fn log_ends(client: &mut Client, evidence: &Evidence) -> Result<Offsets, ClientError> {
+    let used = evidence.history.names.partitions().map(|it| &it.topic[..]);
+    let mut ends = Offsets::new();
+    for topic in BTreeSet::from_iter(used.chain(evidence.copies.iter().map(|it| &it.input[..]))) {
+        let bounds = Log::open(client, topic, Isolation::ReadCommitted)?
+            .bounds
+            .into_iter();
+        ends.extend(bounds.map(|(index, it)| (TopicPartition::new(topic, index), it.end)));
+    }
+    Ok(ends)
+}
+
+fn backlog(
+    client: &mut Client,
+    evidence: &Evidence,
+    due: &Offsets,
+) -> Result<Backlog, ClientError> {
+    let history = &evidence.history;
+    let open = admin::open_transactions(client)?.into_iter();
+    let mut backlog = Backlog {
+        transactions: open
+            .map(|it| (it.transactional_id, it.start_time_ms))
+            .collect(),
+        lags: lags(client, history, due)?,
+        missing: 0,
+        has_moved_on: false,
+        awaits_commit: due.values().any(|it| *it > 0)
+            && consumed(history).iter().any(|it| it.1.offsets.is_empty()),
+    };
+    if !backlog.lags.is_empty() {
+        return Ok(backlog);
+    }
+    let mut has_missing_tail = false;
+    for copy in &evidence.copies {
+        let comparison = copies::compare(client, copy, Some(due))?;
+        backlog.missing += comparison.missing.count;
+        has_missing_tail |= comparison.has_missing_tail();
+    }
+    if backlog.missing > 0 && !has_missing_tail {
+        let (groups, ends) = (consumed(history), log_ends(client, evidence)?);
+        let is_input = |topic: &str| evidence.copies.iter().any(|it| it.input == topic);
+        let mut inputs = ends
+            .iter()
+            .filter(|(key, end)| **end > 0 && is_input(&key.topic));
+        backlog.has_moved_on = !backlog.awaits_commit
+            && inputs.all(|(key, _)| groups.iter().any(|it| it.1.offsets.contains_key(key)))
+            && backlog.transactions.is_empty()
+            && lags(client, history, &ends)?.is_empty();
+    }
+    Ok(backlog)
+}
+
+/// Waits until the application has dealt with all records that exist now, or has made no progress for `patience`.
+pub async fn settle(
+    supervisor: &Supervisor,
+    patience: Option<Duration>,
+) -> Result<Settled, ChaosError> {
+    let evidence = supervisor.evidence(None);
+    let due = supervisor
+        .admin()
+        .run(move |client| Ok(log_ends(client, &evidence)?))
+        .await?;
+    let (mut last, mut progress_at, mut has_hinted) = (None, Instant::now(), false);
+    let (mut old_transactions, mut unblocked_at) = (None::<BTreeSet<_>>, Instant::now());
+    loop {
+        let (evidence, ends, began) = (supervisor.evidence(None), due.clone(), Instant::now());
+        let now = supervisor
+            .admin()
+            .run(move |client| Ok(backlog(client, &evidence, &ends)?))
+            .await?;
+        // A transaction that a fault has left open hides records until its timeout, which is not the consumer's doing.
+        let old = old_transactions.get_or_insert_with(|| now.transactions.clone());
+        old.retain(|it| now.transactions.contains(it));
+        if !old.is_empty() {
+            unblocked_at = Instant::now();
+        }
+        let has_caught_up = now.lags.is_empty() && now.missing == 0;
+        let is_done = has_caught_up && !now.awaits_commit;
+        let patience = patience.unwrap_or(if has_caught_up || now.has_moved_on {
+            SHORT_PATIENCE
+        } else {
+            PATIENCE
+        });
+        let state = Some((now.lags.clone(), now.missing, now.has_moved_on));
+        if state != last {
+            (last, progress_at) = (state, Instant::now());
+        }
+        if is_done || progress_at.max(unblocked_at).elapsed() >= patience {
+            return Ok(Settled {
+                due,
+                lags: now.lags,
+            });
+        }
+        if progress_at.elapsed() >= HINT && !std::mem::replace(&mut has_hinted, true) {
+            let patience = humantime::format_duration(patience);
+            report_error(&format!(
+                "the application makes no progress; it gets {patience} (--settle)"
+            ));
+        }
+        // A large comparison must leave the brokers to the application for half of the time.
+        sleep(POLL.max(began.elapsed())).await;
+    }
+}

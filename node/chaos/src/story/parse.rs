@@ -1,0 +1,359 @@
+//! Parses the lines of a story. Each error says what was expected.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use seedlog_base::config::suggest::closest;
+use seedlog_base::config::units;
+use seedlog_core::api::table::CORE_APIS;
+use seedlog_core::api::NewConfig;
+use seedlog_net::consumer::TopicPartition;
+
+use super::line::*;
+use crate::kind::Kind;
+use crate::refusals;
+
+/// The first line of a story's file.
+pub const HEADER: &str = "chaos 1";
+const TIME_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+const FEED_RATE: u32 = 100;
+
+const FAULTS: [&str; 9] = [
+    "crash",
+    "stop",
+    "pause",
+    "move-leader",
+    "evict",
+    "lose-request",
+    "lose-response",
+    "delay",
+    "error",
+];
+const OTHER_LINES: [&str; 7] = ["at", "on", "topic", "feed", "duration", "expect", "allow"];
+const TARGETS: [&str; 9] = [
+    "n0",
+    "n1",
+    "n2",
+    "all",
+    "controller",
+    "leader",
+    "follower",
+    "coordinator",
+    "app",
+];
+/// Short names of APIs, beside Kafka's own.
+const API_ALIASES: [(&str, &str); 2] = [
+    ("commit", "OffsetCommit"),
+    ("txn-commit", "TxnOffsetCommit"),
+];
+
+pub fn is_header(line: &str) -> bool {
+    line.split_whitespace().eq(HEADER.split(' '))
+}
+
+/// Parses a time such as `300ms`, `1.5s` or `2m`.
+pub fn time(text: &str) -> Result<Duration, String> {
+    match humantime::parse_duration(text) {
+        Ok(time) if time <= TIME_MAX => Ok(time),
+        Ok(_) => Err(format!("`{text}` is more than a year")),
+        Err(_) => Err(format!(
+            "expected a time with a unit, such as 300ms or 2s, not `{text}`"
+        )),
+    }
+}
+
+/// The lines that are not empty, without their comments, and with their numbers.
+pub fn numbered(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    // A CR alone ends a line too.
+    let lines = text
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .flat_map(|it| it.split('\r'));
+    let lines = lines.map(|line| {
+        // A name may have a # inside.
+        let begins_word = |at: &usize| !line[..*at].ends_with(|it: char| !it.is_whitespace());
+        let comment = line.match_indices('#').map(|it| it.0).find(begins_word);
+        line[..comment.unwrap_or(line.len())].trim()
+    });
+    (1..).zip(lines).filter(|it| !it.1.is_empty())
+}
+
+pub fn parse_numbered((number, text): (usize, &str)) -> Result<(String, Line), String> {
+    let line = parse_line(text).map_err(|why| format!("line {number}: {why}"))?;
+    Ok((text.into(), line))
+}
+
+/// Parses lines that need no header.
+pub fn parse_lines(text: &str) -> Result<Vec<(String, Line)>, String> {
+    numbered(text)
+        .filter(|it| !is_header(it.1))
+        .map(parse_numbered)
+        .collect()
+}
+
+pub fn parse_line(text: &str) -> Result<Line, String> {
+    if text.contains(['\n', '\r']) {
+        return Err("expected a single line".into());
+    }
+    let mut words = Words(text.trim());
+    let line = match words.choice("a line", &[&OTHER_LINES[..], &FAULTS].concat())? {
+        "topic" => Line::Topic(topic(&mut words)?),
+        "feed" => Line::Feed(feed(&mut words)?),
+        "duration" => Line::Duration(words.time()?),
+        "expect" => Line::Expect(copy(&mut words)?),
+        "allow" => {
+            let name = words.choice("a finding", &Kind::NAMES.map(|it| it.0))?;
+            let named = Kind::NAMES.iter().find(|it| it.0 == name);
+            Line::Allow(named.expect("it was chosen").1)
+        }
+        _ => {
+            words = Words(text.trim());
+            Line::Fault(planned(&mut words)?)
+        }
+    };
+    match words.0 {
+        "" => Ok(line),
+        rest => Err(format!("expected the end of the line, not `{rest}`")),
+    }
+}
+
+/// The rest of a line.
+struct Words<'a>(&'a str);
+
+impl<'a> Words<'a> {
+    fn peek(&self) -> &'a str {
+        self.0.split_whitespace().next().unwrap_or_default()
+    }
+
+    fn next(&mut self, what: &str) -> Result<&'a str, String> {
+        let word = self.peek();
+        self.0 = self.0[word.len()..].trim_start();
+        match word {
+            "" => Err(format!("expected {what} at the end of the line")),
+            word => Ok(word),
+        }
+    }
+
+    /// Takes the next word if it is this one.
+    fn take(&mut self, word: &str) -> bool {
+        self.peek() == word && self.next(word).is_ok()
+    }
+
+    fn choice(&mut self, what: &str, choices: &[&'static str]) -> Result<&'static str, String> {
+        let word = self.next(what).unwrap_or_default();
+        let found = choices.iter().copied().find(|it| *it == word);
+        found.ok_or_else(|| not_among(word, what, choices))
+    }
+
+    fn time(&mut self) -> Result<Duration, String> {
+        time(self.next("a time")?)
+    }
+
+    /// Takes `of`, which follows the name of a role.
+    fn of(&mut self) -> Result<&mut Self, String> {
+        self.choice("the word `of`", &["of"]).map(|_| self)
+    }
+
+    fn partition(&mut self) -> Result<TopicPartition, String> {
+        let word = self.next("TOPIC/PARTITION")?;
+        let parts = word.split_once('/');
+        let (topic, index) = parts.ok_or(format!("expected TOPIC/PARTITION, such as {word}/0"))?;
+        Ok(TopicPartition::new(topic, number(index, "a partition", 0)?))
+    }
+
+    fn coordinator(&mut self) -> Result<Led, String> {
+        let name = self.of()?.next("a group or a transactional id")?;
+        Ok(Led::Coordinator(name.into()))
+    }
+
+    /// Takes `value N`, which seeds a choice.
+    fn value(&mut self) -> Result<usize, String> {
+        if !self.take("value") {
+            return Ok(0);
+        }
+        number(self.next("a number")?, "a value", 0)
+    }
+}
+
+fn not_among(word: &str, what: &str, choices: &[&str]) -> String {
+    match (word, closest(word, choices), choices) {
+        ("", _, [_]) => format!("expected {what} at the end of the line"),
+        ("", ..) => format!(
+            "expected {what} at the end of the line: {}",
+            choices.join(", ")
+        ),
+        (_, _, [_]) => format!("expected {what}, not `{word}`"),
+        (_, Some(meant), _) => format!("expected {what}, not `{word}`; did you mean `{meant}`?"),
+        _ => format!(
+            "expected {what}, not `{word}`; the choices are {}",
+            choices.join(", ")
+        ),
+    }
+}
+
+fn number<T: FromStr + PartialOrd + ToString>(
+    text: &str,
+    what: &str,
+    least: T,
+) -> Result<T, String> {
+    let number = text.parse().ok().filter(|it| *it >= least);
+    number.ok_or_else(|| {
+        format!(
+            "expected {what} from {} on, not `{text}`",
+            least.to_string()
+        )
+    })
+}
+
+fn topic(words: &mut Words) -> Result<Topic, String> {
+    let mut topic = Topic::named(words.next("a topic")?);
+    while let Ok(word) = words.next("") {
+        match units::name_and_value(word).map_err(|it| it.to_string())? {
+            ("partitions", it) => topic.partitions = number(&it, "a number of partitions", 1)?,
+            ("replicas", it) => topic.replicas = Some(number(&it, "a number of replicas", 1)?),
+            (name, value) => topic.configs.push(NewConfig {
+                name: name.into(),
+                value: Some(value),
+            }),
+        }
+    }
+    Ok(topic)
+}
+
+fn feed(words: &mut Words) -> Result<Feed, String> {
+    let mut feed = Feed {
+        topic: words.next("a topic")?.into(),
+        rate: FEED_RATE,
+        file: None,
+    };
+    if let Some(rate) = words.peek().strip_prefix("rate=") {
+        feed.rate = number(rate, "a rate", 1)?;
+        words.next("")?;
+    }
+    if words.take("from") {
+        // The path may have spaces.
+        feed.file = Some(words.0.into());
+        words.next("a file")?;
+        words.0 = "";
+    }
+    Ok(feed)
+}
+
+fn copy(words: &mut Words) -> Result<ExpectedCopy, String> {
+    words.choice("the word `copy`", &["copy"])?;
+    let (input, output) = (
+        words.next("an input topic")?,
+        words.next("an output topic")?,
+    );
+    if input == output {
+        return Err("the input and the output must be different topics".into());
+    }
+    words.choice("`by key`, `by value` or `by header NAME`", &["by"])?;
+    let by = match words.choice("a part of a record", &["key", "value", "header"])? {
+        "key" => Field::Key,
+        "value" => Field::Value,
+        _ => Field::Header(words.next("a header's name")?.into()),
+    };
+    Ok(ExpectedCopy {
+        input: input.into(),
+        output: output.into(),
+        by,
+        is_once: words.take("once"),
+    })
+}
+
+fn planned(words: &mut Words) -> Result<Planned, String> {
+    let at = words.take("at").then(|| words.time()).transpose()?;
+    let text = words.0.to_string();
+    let on = words.take("on").then(|| cue(words)).transpose()?;
+    let name = words.choice("a fault", &FAULTS)?;
+    let cue = || {
+        on.ok_or(format!(
+            "`{name}` needs a request, as in `on produce 1 {name}`"
+        ))
+    };
+    let fault = match name {
+        "crash" => Fault::Process(ProcessFault::Crash, target(words)?),
+        "stop" => Fault::Process(ProcessFault::Stop, target(words)?),
+        "pause" => Fault::Process(ProcessFault::Pause, target(words)?),
+        "move-leader" => Fault::MoveLeader(match words.peek() {
+            "" | "value" => Led::Any(words.value()?),
+            _ if words.take("coordinator") => words.coordinator()?,
+            _ => Led::Partition(words.partition()?),
+        }),
+        "evict" => Fault::Evict(match words.peek() {
+            "" | "value" => Members::Any(words.value()?),
+            _ => member(words.next("")?),
+        }),
+        "lose-request" => cue().map(|_| Fault::Request(RequestFault::LoseRequest))?,
+        "lose-response" => cue().map(|_| Fault::Request(RequestFault::LoseResponse))?,
+        "delay" => cue().map(|_| Fault::Request(RequestFault::Delay))?,
+        _ => Fault::Request(error(words, cue()?)?),
+    };
+    let lasts = words.take("for").then(|| words.time()).transpose()?;
+    if lasts.is_some() && !fault.can_last() {
+        return Err(format!("`{name}` is over at once, so it takes no `for`"));
+    }
+    Ok(Planned {
+        text,
+        name,
+        at,
+        on,
+        fault,
+        lasts,
+    })
+}
+
+fn member(word: &str) -> Members {
+    let split = word.rsplit_once('/');
+    let split = split.and_then(|(group, nth)| Some((group, nth.parse().ok()?)));
+    let (group, nth) = split.unwrap_or((word, 0));
+    Members::Of(group.into(), nth)
+}
+
+fn cue(words: &mut Words) -> Result<Cue, String> {
+    let word = words.next("a request, such as produce, fetch or commit,")?;
+    let alias = API_ALIASES.iter().find(|it| it.0 == word);
+    let name = alias.map_or(word, |it| it.1).replace('-', "");
+    let Some(api) = CORE_APIS
+        .iter()
+        .find(|it| it.name.eq_ignore_ascii_case(&name))
+    else {
+        let names = CORE_APIS.iter().map(|it| it.name);
+        let meant = closest(word, names.chain(API_ALIASES.map(|it| it.0)));
+        let hint = meant.map_or(
+            "try produce, fetch, commit, or Kafka's name of an API".into(),
+            |it| format!("did you mean `{it}`?"),
+        );
+        return Err(format!("expected a request, not `{word}`; {hint}"));
+    };
+    let what = "the request's number";
+    let nth = number(words.next(what)?, what, 1)?;
+    Ok(Cue { key: api.key, nth })
+}
+
+fn target(words: &mut Words) -> Result<Target, String> {
+    Ok(match words.choice("a target", &TARGETS)? {
+        "all" => Target::All,
+        "app" => Target::App,
+        "controller" => Target::Controller,
+        "leader" => Target::Leader(Led::Partition(words.of()?.partition()?)),
+        "follower" => Target::Follower(words.of()?.partition()?),
+        "coordinator" => Target::Leader(words.coordinator()?),
+        node => Target::Node(number(&node[1..], "a node", 0)?),
+    })
+}
+
+fn error(words: &mut Words, cue: Cue) -> Result<RequestFault, String> {
+    let all = Vec::from_iter(refusals::of_api(cue.key));
+    if all.is_empty() {
+        return Err(
+            "`error` strikes only produce, fetch, commit, txn-commit, init-producer-id and end-txn"
+                .into(),
+        );
+    }
+    let names = Vec::from_iter(all.iter().map(|it| it.code.name()));
+    let name = words.choice("an error that this request can get", &names)?;
+    let named = all.into_iter().find(|it| it.code.name() == name);
+    Ok(RequestFault::Error(named.expect("it was chosen")))
+}
