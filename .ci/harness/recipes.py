@@ -11,9 +11,9 @@ from harness import ROOT
 PAGE = "docs/ecosystem.md"
 
 
-def recipe(name: str, replacements: dict[str, str]) -> str:
+def recipe(name: str, replacements: dict[str, str], page: str = PAGE) -> str:
     """The code block after the paragraph that ends with "`name`:". Each replacement must apply."""
-    manual = (ROOT / PAGE).read_text()
+    manual = (ROOT / page).read_text()
     blocks: list[str] = re.findall(rf"`{re.escape(name)}`:\n\n```\w+\n(.*?)^```", manual, re.M | re.S)
     assert len(blocks) == 1, f"the manual shows {name} {len(blocks)} times"
     text = blocks[0]

@@ -1,0 +1,188 @@
+"""Runs applications under `seedlog chaos`, and checks its verdicts."""
+import json
+import os
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from harness import ROOT
+from harness.jvm import java
+from harness.parts import run_parts
+from harness.process import attempt, held, output
+from harness.recipes import recipe
+
+HERE = Path(__file__).parent
+TOOLS = ROOT / "target/chaos"
+CLASS_PATH = f"{TOOLS}/classes:{TOOLS}/jars/chaos/*"
+PAGE = "docs/testing.md"
+# The runs mostly wait.
+SIDE_BY_SIDE = 4
+SEEDS_MAX = 5
+
+TOPIC = ["--topic", "orders partitions=3"]
+FED = [*TOPIC, "--feed", "orders"]
+COPY = [*FED, "--expect", "copy orders invoices by key"]
+COPY_ONCE = [*FED, "--expect", "copy orders invoices by key once"]
+
+
+@dataclass(frozen=True)
+class Mistake:
+    application: str
+    flags: list[str]
+    level: str
+    kind: str
+    # The finding's summary or its evidence must have these words.
+    words: str
+
+
+MISTAKES = [
+    Mistake("retries_without_idempotence", TOPIC, "error", "duplicate", "twice"),
+    Mistake("seeks_to_the_end_at_each_assignment", FED, "error", "skipped", "group billing"),
+    Mistake("waits_for_a_stale_lock_file", [*FED, "--settle", "10s"], "error", "stall", "group billing"),
+    Mistake("commits_before_it_writes", COPY, "error", "copy", "killed before it had written"),
+    Mistake("copies_without_a_transaction", COPY_ONCE, "error", "copy", "repeated in invoices"),
+    Mistake("exits_after_a_timeout", TOPIC, "error", "exit", "exit code 1"),
+    Mistake("sends_again_after_a_timeout", TOPIC, "warning", "resent", "again"),
+    Mistake("never_retries", TOPIC, "warning", "given-up", "not written"),
+    Mistake("exits_within_a_transaction", TOPIC, "warning", "open-transaction", "writer"),
+    Mistake("waits_for_the_leader_alone", TOPIC, "warning", "settings", "acks=1"),
+    Mistake("reads_aborted_records", TOPIC, "warning", "settings", "aborted"),
+]
+
+UNUSUAL = {
+    "is_slow_and_has_not_committed_yet": "duration 3s\nfeed orders",
+    "waits_behind_an_open_transaction": "duration 3s\nfeed orders",
+    "writes_late_from_an_outbox": "duration 2s\nfeed orders\nexpect copy orders invoices by key once",
+    "repeats_its_work_with_the_same_timestamps": "topic orders\non produce 3 crash app for 1ms",
+    "commits_every_200_records": "duration 3s\nfeed orders",
+}
+
+
+def seeded(seed: int) -> list[str]:
+    return ["--seed", str(seed), "--for", "10s"]
+
+
+def chaos(binary: str, out: Path, flags: list[str], command: list[str]) -> dict[str, Any]:
+    """Returns the report of a run. Its text gets the application's output."""
+    argv = [binary, "chaos", "--out", str(out), *flags, "--", *command]
+    done = attempt(argv, limit=300)
+    assert done.returncode in (0, 1) and (out / "report.json").exists(), f"{argv}: {done.stderr[-3000:]}"
+    report: dict[str, Any] = json.loads((out / "report.json").read_text())
+    assert report["passed"] == (done.returncode == 0) and report["text"] in done.stderr
+    report["text"] = f"{' '.join(argv)}\n{done.stderr[-6000:]}"
+    return report
+
+
+def catch(binary: str, folder: Path, mistake: Mistake) -> None:
+    def run(seed: int, form: str) -> dict[str, Any]:
+        out = folder / f"{mistake.application}-{form}-{seed}"
+        command = [sys.executable, str(HERE / "faulty.py"), mistake.application, form, str(out)]
+        return chaos(binary, out, [*seeded(seed), *mistake.flags], command)
+
+    def is_wanted(it: dict[str, Any]) -> bool:
+        words = it["summary"] + it["evidence"]
+        return (it["level"], it["kind"]) == (mistake.level, mistake.kind) and mistake.words in words
+
+    first = int(os.environ.get("FIRST_SEED", 0))
+    for seed in range(first, first + SEEDS_MAX):
+        report = run(seed, "faulty")
+        if found := next(filter(is_wanted, report["findings"]), None):
+            break
+    assert found, f"{mistake} is not caught:\n{report['text']}"
+    assert found["remedy"] and (found["fault"] or mistake.kind == "settings"), found
+    assert mistake.kind == "exit" or found["client"] in ("reader", "writer"), found
+    assert mistake.kind in ("exit", "given-up") or found["offsets"], found
+    twin = run(seed, "mended")
+    assert twin["passed"] and mistake.kind not in twin["kinds"], twin["text"]
+    held(f"{mistake.application}: {mistake.kind} with seed {seed}, and none for its twin")
+
+
+def faulty(binary: str, folder: Path) -> None:
+    with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
+        list(pool.map(lambda it: catch(binary, folder, it), MISTAKES))
+
+
+def unusual(binary: str, folder: Path) -> None:
+    def run(name: str) -> str:
+        """Returns what is wrong."""
+        story = folder / f"{name}.chaos"
+        story.write_text(f"chaos 1\n{UNUSUAL[name]}")
+        settle = ["--settle", "10s"] if name.startswith("commits") else []
+        command = [sys.executable, str(HERE / "unusual.py"), name]
+        report = chaos(binary, folder / name, ["--story", str(story), *settle], command)
+        if not report["passed"]:
+            return str(report["text"])
+        held(f"{name}: no error")
+        return ""
+
+    with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
+        wrong = list(filter(None, pool.map(run, UNUSUAL)))
+    assert not wrong, "\n\n".join(wrong)
+
+
+def correct(binary: str, folder: Path) -> None:
+    clients = {
+        "Java": java(CLASS_PATH, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "Correct"),
+        "librdkafka": [sys.executable, str(HERE / "correct.py")],
+        "franz-go": [str(TOOLS / "correct")],
+    }
+    roles = {"producer": TOPIC, "consumer": FED, "copier": COPY_ONCE}
+    applications = [(client, role) for role in roles for client in clients]
+
+    def run(seed: int) -> str:
+        """Returns what is wrong."""
+        turn, position = divmod(seed, len(applications))
+        (client, role), out = applications[position], folder / str(seed)
+        protocol = "consumer" if turn % 2 and client != "franz-go" else "classic"
+        report = chaos(binary, out, [*seeded(seed), *roles[role]], [*clients[client], role, protocol])
+        counts, faults = report["counts"], sum(report["faults"].values())
+        has_worked = counts["acknowledged" if role == "producer" else "commits"] > 0 and faults > 0
+        if not report["passed"] or not has_worked:
+            return f"{report['text']}\nIts files are in {shutil.copytree(out, TOOLS / 'failed' / str(seed))}."
+        held(f"seed {seed}: {client} {role} ({protocol}), {faults} faults, warnings: {report['kinds'] or 'none'}")
+        return ""
+
+    first, runs = int(os.environ.get("FIRST_SEED", 0)), int(os.environ.get("RUNS", 2 * len(applications)))
+    with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
+        wrong = list(filter(None, pool.map(run, range(first, first + runs))))
+    assert not wrong, "\n\n".join(wrong)
+
+
+def recipes(_: str, folder: Path) -> None:
+    for name in "conftest.py", "test_orders.py", "OrdersTest.java", "orders_test.go":
+        (folder / name).write_text(recipe(name, {}, PAGE))
+    assert "1 passed" in output([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(folder)])
+    held("the recipe for pytest")
+    output(["javac", "-proc:none", "-cp", CLASS_PATH, "-d", str(folder), str(folder / "OrdersTest.java")])
+    launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--select-class", "OrdersTest"]
+    assert re.search(r" 1 tests successful", output(java(f"{CLASS_PATH}:{folder}", *launcher)))
+    held("the recipe for JUnit")
+    for name in "go.mod", "go.sum":
+        shutil.copy(HERE / "go" / name, folder)
+    assert "--- PASS" in output(["env", "CGO_ENABLED=0", "go", "-C", str(folder), "test", "-v", "-gcflags=all=-N -l"])
+    held("the recipe for Go")
+
+
+def starts(binary: str, _: Path) -> None:
+    def seconds_to_start() -> float:
+        began = time.monotonic()
+        with subprocess.Popen([binary, "chaos"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                              stderr=subprocess.DEVNULL) as cluster:
+            assert cluster.stdout and json.loads(cluster.stdout.readline())["bootstrap"].count(",") == 2
+            seconds = time.monotonic() - began
+        assert cluster.returncode == 0
+        return seconds
+
+    times = sorted(seconds_to_start() for _ in range(15))
+    held(f"a cluster is ready after {statistics.median(times):.3f} s ({times[0]:.3f} to {times[-1]:.3f} s)")
+
+
+if __name__ == "__main__":
+    run_parts({"starts": starts, "recipes": recipes, "faulty": faulty, "unusual": unusual, "correct": correct}, {})
