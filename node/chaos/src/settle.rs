@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::error::ClientError;
+use seedlog_client::error::{with_retries, ClientError};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::Isolation;
+use seedlog_client::topics::{metadata, Isolation};
 use seedlog_net::consumer::{Offsets, TopicPartition};
 use tokio::time::sleep;
 
@@ -40,11 +40,14 @@ struct Backlog {
     transactions: BTreeSet<(String, i64)>,
 }
 
-/// The ends of the topics that the application uses, or is expected to. It cannot read beyond an open transaction.
-fn log_ends(client: &mut Client, evidence: &Evidence) -> Result<Offsets, ClientError> {
-    let used = evidence.history.names.partitions().map(|it| &it.topic[..]);
-    let mut ends = Offsets::new();
-    for topic in BTreeSet::from_iter(used.chain(evidence.copies.iter().map(|it| &it.input[..]))) {
+/// The ends of all topics, as far as a consumer can read: not beyond an open transaction.
+fn log_ends(client: &mut Client) -> Result<Offsets, ClientError> {
+    let (topics, mut ends) = (with_retries(|| metadata(client, None))?, Offsets::new());
+    for topic in topics
+        .iter()
+        .filter(|it| !it.is_internal)
+        .map(|it| it.name())
+    {
         let bounds = Log::open(client, topic, Isolation::ReadCommitted)?
             .bounds
             .into_iter();
@@ -80,7 +83,7 @@ fn backlog(
         has_missing_tail |= comparison.has_missing_tail();
     }
     if backlog.missing > 0 && !has_missing_tail {
-        let (groups, ends) = (consumed(history), log_ends(client, evidence)?);
+        let (groups, ends) = (consumed(history), log_ends(client)?);
         let is_input = |topic: &str| evidence.copies.iter().any(|it| it.input == topic);
         let mut inputs = ends
             .iter()
@@ -98,10 +101,9 @@ pub async fn settle(
     supervisor: &Supervisor,
     patience: Option<Duration>,
 ) -> Result<Settled, ChaosError> {
-    let evidence = supervisor.evidence(None);
     let due = supervisor
         .admin()
-        .run(move |client| Ok(log_ends(client, &evidence)?))
+        .run(|client| Ok(log_ends(client)?))
         .await?;
     let (mut last, mut progress_at, mut has_hinted) = (None, Instant::now(), false);
     let (mut old_transactions, mut unblocked_at) = (None::<BTreeSet<_>>, Instant::now());

@@ -357,10 +357,14 @@ fn a_broker_that_dies_unasked_ends_the_run() {
 #[test]
 fn a_service_is_crashed_restarted_and_judged() {
     let tmp = scratch_dir("chaos-service");
-    let story = "chaos 1\nduration 1s\nfeed t\non fetch 1 crash app for 1ms\non end-txn 1 delay\n";
+    let story = "chaos 1\nduration 3s\nfeed t from in\nexpect copy t u by key\n\
+                 at 0s crash app for 1ms\non end-txn 1 delay\n";
     let mut command = chaos(&tmp);
     fs::write(tmp.join("story"), story).expect("written");
-    let script = "echo start >> starts; exec $S consume t -g '<b>' -b {bootstrap} >> read";
+    let records = (0..100).map(|it| format!("{{\"key\": \"{it}\"}}\n"));
+    fs::write(tmp.join("in"), String::from_iter(records)).expect("written");
+    let script =
+        "echo start >> starts; $S consume t -K: -b {bootstrap} | tee read | $S produce u -K:";
     command.current_dir(&tmp).args([
         "--story", "story", "--settle", "1m", "--out", "out", "--", "sh", "-c", script,
     ]);
@@ -378,7 +382,7 @@ fn a_service_is_crashed_restarted_and_judged() {
             && printed.matches("\nerror").count() == 1,
         "{printed}"
     );
-    assert!(read("read").lines().any(|it| it == "50"));
+    assert!(read("read").contains("99:"), "{printed}");
     assert_eq!(read("out/story.chaos"), story);
     assert!(
         read("out/report.json").contains("\"passed\": false")
