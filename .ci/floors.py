@@ -19,7 +19,7 @@ FLOORS = {
     "handle": 5,
     "http": 9,
     "net": 214,
-    "node": 246,
+    "node": 249,
     "offline": 3,
     "server": 33,
     "sim": 380,

@@ -24,6 +24,22 @@ pub struct Close {
     pub reason: String,
 }
 
+/// Reads a request's header from its client id on. Returns the id, and a reader of the request's body.
+#[inline]
+pub(crate) fn read_client_id(
+    rest: Bytes,
+    api: &Api,
+    version: i16,
+    limits: &Limits,
+) -> Result<(String, Reader), Malformed> {
+    // The client id keeps its non-flexible encoding in every header version.
+    let mut reader = Reader::new(rest, version, Form::Classic).with_items(limits.items_in(api.key));
+    let client_id = Option::<String>::read(&mut reader)?.unwrap_or_default();
+    reader.switch(version, api.form(version));
+    reader.skip_tagged()?;
+    Ok((client_id, reader))
+}
+
 impl From<Malformed> for Close {
     fn from(malformed: Malformed) -> Close {
         Close {
@@ -473,17 +489,12 @@ impl Connection {
             self.respond_at_once(slot, writer);
             return Ok(None);
         }
-        // The client id keeps its non-flexible encoding in every header version.
-        let mut reader =
-            Reader::new(frame, version, Form::Classic).with_items(self.limits.items_in(key));
-        let client_id = Option::<String>::read(&mut reader)?.unwrap_or_default();
+        let (client_id, mut reader) = read_client_id(frame, api, version, &self.limits)?;
         if client_id != self.last_header.1 {
             let short: String = client_id.chars().take(CLIENT_ID_CHARS).collect();
             self.has_new_client_id |= short != self.last_header.1;
             self.last_header.1 = short;
         }
-        reader.switch(version, api.form(version));
-        reader.skip_tagged()?;
         if key == API_VERSIONS {
             let mut writer = slot.writer();
             handshake::api_versions(&mut reader, &mut writer, self.level)?;

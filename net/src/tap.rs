@@ -5,10 +5,10 @@
 use bytes::{Buf, Bytes};
 use seedlog_core::api::table::{find, Api};
 use seedlog_core::api::{Request, Response};
-use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
+use seedlog_core::codec::{Malformed, Wire, Writer};
 use seedlog_core::limits::Limits;
 
-use crate::{client, compat};
+use crate::{client, compat, server};
 
 const LENGTH_BYTES: usize = 4;
 
@@ -30,10 +30,7 @@ pub fn read_request(frame: Bytes, limits: &Limits) -> Result<(Header, Request), 
     let (key, version, correlation) = (rest.get_i16(), rest.get_i16(), rest.get_i32());
     let api = find(key).filter(|it| (it.min..=it.max).contains(&version));
     let api = api.ok_or(Malformed("a request of an unknown API or version"))?;
-    let mut reader = Reader::new(rest, version, Form::Classic).with_items(limits.items_in(key));
-    let client_id = Option::<String>::read(&mut reader)?.unwrap_or_default();
-    reader.switch(version, api.form(version));
-    reader.skip_tagged()?;
+    let (client_id, mut reader) = server::read_client_id(rest, api, version, limits)?;
     let mut request = compat::read_request(key, &mut reader)?;
     compat::request_read(&mut request, version);
     let header = Header {
@@ -74,7 +71,6 @@ mod tests {
     use seedlog_core::api::table::CORE_APIS;
 
     use super::*;
-    use crate::server;
 
     #[test]
     fn the_tap_agrees_with_the_broker_in_every_version_of_every_api() {

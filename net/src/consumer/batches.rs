@@ -54,6 +54,14 @@ pub enum ReadError {
     Decompression { base_offset: i64 },
 }
 
+/// The complete batches of a partition's response.
+pub fn batches(fetched: &PartitionFetched) -> Result<Vec<(BatchHeader, Bytes)>, Malformed> {
+    records::batches(match &fetched.records[..] {
+        [only] => only.clone(),
+        pieces => pieces.concat().into(),
+    })
+}
+
 /// Passes the records from `position` on to `deliver`, each with the bytes that it borrows from, until `deliver` refuses
 /// one. Moves `position` past the delivered records, and past markers, aborted batches and compacted offsets.
 pub fn read_partition(
@@ -67,12 +75,8 @@ pub fn read_partition(
         open: BTreeSet::new(),
     };
     aborted.ahead.sort_by_key(|it| Reverse(it.first_offset));
-    let bytes = match &fetched.records[..] {
-        [only] => only.clone(),
-        pieces => Bytes::from(pieces.concat()),
-    };
     let malformed = |Malformed(why)| ReadError::Malformed(why);
-    for (header, batch) in records::batches(bytes).map_err(malformed)? {
+    for (header, batch) in batches(fetched).map_err(malformed)? {
         if !aborted.hides(&header) && header.record_count > 0 {
             let base_offset = header.base_offset;
             let plain = (limits.decompress)(header.attributes, &batch.slice(HEADER_LEN..));

@@ -10,7 +10,7 @@ mod requests;
 #[cfg(test)]
 mod tests;
 
-pub use batches::{append_time, read_partition, ReadError, ReadLimits};
+pub use batches::{append_time, batches, read_partition, ReadError, ReadLimits};
 pub use member::{is_fenced, Member, Subscription};
 pub use positions::Consumer;
 pub use requests::*;

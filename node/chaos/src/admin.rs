@@ -3,8 +3,9 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use seedlog_client::cluster::{quorum, TIMEOUT_MS};
+use seedlog_client::cluster::quorum;
 use seedlog_client::error::{check_code, check_response, first_error, with_retries, ClientError};
+use seedlog_client::reassign::{request_elections, request_moves, Moves};
 use seedlog_client::routing::Client;
 use seedlog_client::security::Security;
 use seedlog_client::topics::{create_topic, describe_partitions, describe_topic, metadata};
@@ -20,8 +21,6 @@ use crate::story::{Topic, BROKERS};
 
 /// How long the brokers have to start, or to catch up after faults.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// The member epoch by which a member leaves a consumer group (KIP-848).
-const LEAVE_EPOCH: i32 = -1;
 
 /// The addresses of some brokers.
 #[derive(Clone, Debug)]
@@ -40,11 +39,11 @@ impl Admin {
     }
 
     /// Waits until each broker knows all others, and sees every replica in sync.
-    pub async fn wait_until_whole(self) -> Result<(), ChaosError> {
+    pub async fn wait_until_in_sync(self) -> Result<(), ChaosError> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         blocking(move || {
             for address in &self.0 {
-                while let Err(why) = check_whole(address) {
+                while let Err(why) = check_in_sync(address) {
                     if Instant::now() > deadline {
                         let seconds = RECOVERY_TIMEOUT.as_secs();
                         return Err(ChaosError::Failed(format!(
@@ -70,7 +69,7 @@ fn connect(addresses: &str) -> Result<Client, ClientError> {
         .map_err(ClientError::retriable_if_unreachable)
 }
 
-fn check_whole(address: &str) -> Result<(), ChaosError> {
+fn check_in_sync(address: &str) -> Result<(), ChaosError> {
     let client = &mut connect(address)?;
     let known = client.brokers()?.len();
     if known < BROKERS {
@@ -152,41 +151,18 @@ pub fn coordinator_partition(
 /// Makes a replica the preferred leader, and elects it.
 pub fn elect(
     client: &mut Client,
-    key: &TopicPartition,
-    replicas: &[NodeId],
+    key: TopicPartition,
+    mut replicas: Vec<NodeId>,
     node: NodeId,
 ) -> Result<(), ClientError> {
-    let others = replicas.iter().copied().filter(|it| *it != node);
-    let partitions = vec![PartitionTarget {
-        index: key.index,
-        replicas: Some([node].into_iter().chain(others).collect()),
-    }];
-    let name = key.topic.clone();
-    let reorder = Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
-        timeout_ms: TIMEOUT_MS,
-        topics: vec![TopicTargets {
-            name: name.clone(),
-            partitions,
-        }],
-        ..Default::default()
-    });
-    let elect = Request::ElectLeaders(ElectLeadersRequest {
-        election_type: ELECTION_PREFERRED,
-        topics: Some(vec![TopicElections {
-            name,
-            partitions: vec![key.index],
-        }]),
-        timeout_ms: TIMEOUT_MS,
-    });
-    for request in [reorder, elect] {
-        match with_retries(|| {
-            check_response(&client.call_with_reconnect(&request)?, &key.to_string())
-        }) {
-            Err(error) if error.code() != ErrorCode::ElectionNotNeeded => return Err(error),
-            _ => {}
-        }
-    }
-    Ok(())
+    replicas.sort_by_key(|it| *it != node);
+    let moves = Moves::from([(key.clone(), Some(replicas))]);
+    with_retries(|| request_moves(client, &moves, |_, result| result))?;
+    let check = |key: &TopicPartition, error, why: Option<&str>| match error {
+        ErrorCode::ElectionNotNeeded => Ok(()),
+        error => check_code(error, &key.to_string(), why),
+    };
+    with_retries(|| request_elections(client, &[&key], ELECTION_PREFERRED, check))
 }
 
 /// A member of a group.
@@ -232,7 +208,7 @@ pub fn evict(client: &mut Client, member: &Member) -> Result<(), ClientError> {
         Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
             group_id,
             member_id,
-            member_epoch: LEAVE_EPOCH,
+            member_epoch: LEAVES,
             ..Default::default()
         })
     };

@@ -237,8 +237,8 @@ impl Cluster {
     }
 
     /// Waits until all replicas are in sync, and each relay accepts clients.
-    pub async fn wait_until_whole(&self) -> Result<(), ChaosError> {
-        self.admin().wait_until_whole().await?;
+    pub async fn wait_until_in_sync(&self) -> Result<(), ChaosError> {
+        self.admin().wait_until_in_sync().await?;
         for (ports, broker) in self.ports.iter().zip(&self.brokers) {
             while !broker.is_struck.get() && TcpStream::connect(ports.public.address).await.is_err()
             {

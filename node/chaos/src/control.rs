@@ -126,16 +126,13 @@ async fn apply(supervisor: &Supervisor, text: &str) -> Result<Vec<String>, Chaos
             "the body has no line, such as `crash n0 for 1s`".into(),
         ));
     }
-    let has_command = supervisor.faults.striker.app.service().is_some();
+    let has_command = supervisor.faults.injector.app.service().is_some();
     for (text, line) in &lines {
-        let why = match line {
-            Line::Duration(_) | Line::Feed(_) => Some("this line can stand only in a story"),
-            Line::Fault(it) => it.obstacle(has_command, supervisor.duration),
-            _ => None,
-        };
-        why.map_or(Ok(()), |why| {
-            Err(ChaosError::Usage(format!("`{text}`: {why}")))
-        })?;
+        if matches!(line, Line::Duration(_) | Line::Feed(_)) {
+            let why = format!("`{text}`: this line can stand only in a story");
+            return Err(ChaosError::Usage(why));
+        }
+        supervisor.story.check_line(text, line, has_command)?;
     }
     let mut struck = Vec::new();
     for (text, line) in lines {

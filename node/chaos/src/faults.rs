@@ -11,21 +11,20 @@ use std::time::Duration;
 use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::OffsetCommitRequest;
 use tokio::sync::{oneshot, watch};
-use tokio::task::spawn_local;
+use tokio::task::{spawn_local, JoinHandle};
 use tokio::time::{sleep, sleep_until, timeout, Instant};
 
 use crate::error::ChaosError;
+use crate::history::FIRST_COMMIT;
+use crate::injector::{Active, Injector};
 use crate::relay::Hold;
-use crate::story::{Fault, Planned, RequestFault, Seeded, Target};
-use crate::strike::{Active, Striker};
+use crate::story::{Fault, Planned, Seeded, Target};
 
 /// The most written faults that may wait, or have failed to strike.
 const NOT_STRUCK_MAX: usize = 10_000;
 /// How long a written fault waits for its target, which another fault may have taken down.
 const TARGET_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(50);
-/// A consumer with the default interval of 5 s has committed by then.
-const FIRST_COMMIT: Duration = Duration::from_secs(7);
 
 /// Where a fault comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +35,17 @@ pub enum Source {
     Seed,
 }
 
+/// Who learns whether a fault has struck.
+enum Observer {
+    /// A caller of the control API waits for the fault.
+    Caller(oneshot::Sender<Result<String, ChaosError>>),
+    /// The report lists the fault under this id until it has struck.
+    Report(u64),
+    Nobody,
+}
+
 pub struct Faults {
-    pub striker: Striker,
+    pub injector: Injector,
     /// Changes when all faults are to end.
     heals: watch::Sender<()>,
     /// Each scheduled or lasting fault holds a receiver.
@@ -78,9 +86,9 @@ impl Task {
 }
 
 impl Faults {
-    pub fn new(striker: Striker, saved: Option<File>) -> Rc<Faults> {
+    pub fn new(injector: Injector, saved: Option<File>) -> Rc<Faults> {
         Rc::new(Faults {
-            striker,
+            injector,
             heals: watch::Sender::new(()),
             tasks: watch::Sender::new(()),
             not_struck: RefCell::default(),
@@ -96,92 +104,75 @@ impl Faults {
         }
     }
 
-    /// Waits for the first request, from which a story's times count.
-    pub async fn beginning(&self) -> Instant {
-        let relay = &self.striker.relay;
-        let _ = relay.has_begun.subscribe().wait_for(|it| *it).await;
-        let began = relay.history.borrow().timeline.began;
-        began.map_or_else(Instant::now, Instant::from_std)
-    }
-
     pub fn not_struck(&self) -> Vec<String> {
         self.not_struck.borrow().values().cloned().collect()
     }
 
     /// Strikes now, and returns when the fault is in effect.
     pub async fn strike(self: &Rc<Self>, planned: Planned) -> Result<String, ChaosError> {
-        let (this, task, (sender, outcome)) = (self.clone(), self.task(), oneshot::channel());
-        // A task of its own heals the fault even if the caller goes away.
-        spawn_local(async move {
-            let at = this.now();
-            match this.striker.strike(&planned).await {
-                Ok(active) => {
-                    drop(sender.send(Ok(active.text())));
-                    this.last(&task, &planned, active).await;
-                    this.save_fault(&planned, Some(at), at);
-                }
-                Err(error) => drop(sender.send(Err(error))),
-            }
-        });
-        outcome.await.unwrap_or(Err(ChaosError::Interrupted))
+        let (sender, outcome) = oneshot::channel();
+        self.spawn(planned, Source::Control, Observer::Caller(sender));
+        let ended = || ChaosError::Failed("all faults were ended meanwhile".into());
+        outcome.await.unwrap_or_else(|_| Err(ended()))
+    }
+
+    /// Lets a written fault wait for its time and its request. The time of a line of the control API counts from now.
+    pub fn schedule(self: &Rc<Self>, planned: Planned, source: Source) -> Result<(), ChaosError> {
+        if self.not_struck.borrow().len() >= NOT_STRUCK_MAX {
+            return Err(ChaosError::Usage(format!(
+                "{NOT_STRUCK_MAX} faults have not struck yet"
+            )));
+        }
+        let id = self.next_id.replace(self.next_id.get() + 1);
+        self.note_not_struck(id, &planned, "its time or its request has not come");
+        self.spawn(planned, source, Observer::Report(id));
+        Ok(())
     }
 
     fn now(&self) -> Duration {
-        self.striker.relay.history.borrow().timeline.now()
+        self.injector.relay.history.borrow().timeline.now()
     }
 
-    /// Lets a fault wait for its time and its request. The time of a line of the control API counts from now.
-    pub fn schedule(self: &Rc<Self>, planned: Planned, source: Source) -> Result<(), ChaosError> {
-        let id = self.next_id.replace(self.next_id.get() + 1);
-        if source != Source::Seed {
-            if self.not_struck.borrow().len() >= NOT_STRUCK_MAX {
-                return Err(ChaosError::Usage(format!(
-                    "{NOT_STRUCK_MAX} faults have not struck yet"
-                )));
-            }
-            self.note_not_struck(id, &planned, "its time or its request has not come");
-        }
+    /// Gives a fault a task of its own, which heals it even if its caller goes away.
+    fn spawn(
+        self: &Rc<Self>,
+        planned: Planned,
+        source: Source,
+        observer: Observer,
+    ) -> JoinHandle<()> {
         let (this, task) = (self.clone(), self.task());
-        let arm = {
-            let (relay, planned) = (self.striker.relay.clone(), planned.clone());
-            move || planned.on.map(|cue| relay.triggers.arm(&planned, cue))
+        let arm = |this: &Faults, planned: &Planned| {
+            let triggers = &this.injector.relay.triggers;
+            planned.on.map(|cue| triggers.arm(planned, cue))
         };
-        // Without a time, the very next request must count.
-        let armed = (planned.at.is_none() || source == Source::Seed)
-            .then(&arm)
-            .flatten();
+        // A seed's fault is spawned at its time.
+        let wait = planned.at.filter(|_| source != Source::Seed);
+        // Without a wait, the very next request must count.
+        let armed = wait.map_or_else(|| arm(self, &planned), |_| None);
+        let at = match source {
+            Source::Control => Some(self.now() + wait.unwrap_or_default()),
+            Source::Story | Source::Seed => planned.at,
+        };
         spawn_local(async move {
-            let now = this.now();
             let due = async {
-                let at = planned.at.unwrap_or_default();
-                match source {
-                    _ if armed.is_some() => {}
-                    Source::Story => sleep_until(this.beginning().await + at).await,
-                    Source::Control => sleep(at).await,
-                    Source::Seed => {}
+                match (source, wait) {
+                    (_, None) => {}
+                    (Source::Control, Some(it)) => sleep(it).await,
+                    (_, Some(it)) => sleep_until(this.injector.relay.beginning().await + it).await,
                 }
-                match armed.or_else(arm) {
-                    Some(fired) => fired.await.ok(),
-                    None => None,
+                match armed.or_else(|| arm(&this, &planned)) {
+                    Some(fired) => fired.await.map(Some),
+                    None => Ok(None),
                 }
             };
-            let Some(hold) = task.unless_healed(due).await else {
+            let Some(Ok(hold)) = task.unless_healed(due).await else {
                 return;
             };
-            let at = match source {
-                Source::Control => Some(now + planned.at.unwrap_or_default()),
-                _ => planned.at,
-            };
             let struck_at = this.now();
-            match this.run(&task, &planned, (id, source), hold).await {
-                Ok(()) if source != Source::Story => this.save_fault(&planned, at, struck_at),
-                Err(error) if source != Source::Seed => {
-                    this.note_not_struck(id, &planned, &error.to_string())
-                }
-                _ => {}
+            if this.run(&task, &planned, observer, hold).await && source != Source::Story {
+                this.save_fault(&planned, at, struck_at);
             }
-        });
-        Ok(())
+        })
     }
 
     fn note_not_struck(&self, id: u64, planned: &Planned, why: &str) {
@@ -196,48 +187,73 @@ impl Faults {
         self.not_struck.borrow_mut().insert(id, text);
     }
 
-    /// Strikes with a fault that is due, and heals it after its time.
+    /// Strikes with a fault that is due, and heals it after its time. Returns whether it has struck.
     async fn run(
         &self,
         task: &Task,
         planned: &Planned,
-        (id, source): (u64, Source),
-        hold: Option<Hold>,
-    ) -> Result<(), ChaosError> {
-        if let Fault::Request(fault) = planned.fault {
-            // The relay has struck already.
-            self.not_struck.borrow_mut().remove(&id);
-            if fault == RequestFault::Delay {
-                task.last(planned.lasts).await;
-            }
-            return Ok(());
-        }
-        let deadline = Instant::now() + TARGET_TIMEOUT;
-        let active = loop {
-            match self.striker.strike(planned).await {
-                Err(error) if source != Source::Seed && Instant::now() < deadline => {
-                    task.unless_healed(sleep(POLL)).await.ok_or(error)?
-                }
-                outcome => break outcome?,
+        observer: Observer,
+        mut hold: Option<Hold>,
+    ) -> bool {
+        let outcome = match planned.fault {
+            // The relay has struck already, and holds the response for as long as the fault lasts.
+            Fault::Request(_) => Ok(None),
+            _ => {
+                let waits = matches!(observer, Observer::Report(_));
+                let outcome = self.inject(task, planned, waits).await;
+                drop(hold.take());
+                outcome.map(Some)
             }
         };
-        self.not_struck.borrow_mut().remove(&id);
-        drop(hold);
-        self.last(task, planned, active).await;
-        Ok(())
-    }
-
-    async fn last(&self, task: &Task, planned: &Planned, active: Active) {
-        if matches!(planned.fault, Fault::Process(..)) {
+        let active = match (outcome, observer) {
+            (Ok(active), Observer::Caller(caller)) => {
+                drop(caller.send(Ok(active.iter().map(Active::text).collect())));
+                active
+            }
+            (Ok(active), Observer::Report(id)) => {
+                self.not_struck.borrow_mut().remove(&id);
+                active
+            }
+            (Ok(active), Observer::Nobody) => active,
+            (Err(error), observer) => {
+                match observer {
+                    Observer::Caller(caller) => drop(caller.send(Err(error))),
+                    Observer::Report(id) => self.note_not_struck(id, planned, &error.to_string()),
+                    Observer::Nobody => {}
+                }
+                return false;
+            }
+        };
+        if planned.fault.can_last() {
             task.last(planned.lasts).await;
         }
-        self.striker.heal(active).await;
+        if let Some(active) = active {
+            self.injector.heal(active).await;
+        }
+        true
+    }
+
+    async fn inject(
+        &self,
+        task: &Task,
+        planned: &Planned,
+        waits_for_target: bool,
+    ) -> Result<Active, ChaosError> {
+        let deadline = Instant::now() + TARGET_TIMEOUT;
+        loop {
+            match self.injector.strike(planned).await {
+                Err(error) if waits_for_target && Instant::now() < deadline => {
+                    task.unless_healed(sleep(POLL)).await.ok_or(error)?
+                }
+                outcome => return outcome,
+            }
+        }
     }
 
     /// Adds a line to the saved story.
     pub fn save(&self, line: &str) {
         if let Some(Err(error)) = self.saved.as_ref().map(|mut it| writeln!(it, "{line}")) {
-            self.striker
+            self.injector
                 .fail(ChaosError::io("cannot save the story")(error));
         }
     }
@@ -260,7 +276,7 @@ impl Faults {
 
     /// Whether a seed's fault would keep the application from ever reaching its first automatic commit.
     fn preempts_commit(&self, planned: &Planned) -> bool {
-        let history = self.striker.relay.history.borrow();
+        let history = self.injector.relay.history.borrow();
         let is_on_commit = planned
             .on
             .is_some_and(|it| it.key == OffsetCommitRequest::API.key);
@@ -274,20 +290,29 @@ impl Faults {
     /// Schedules a seed's faults, each when its time has come.
     pub fn follow(self: &Rc<Self>, seeded: Seeded) {
         let (this, task) = (self.clone(), self.task());
-        let mut seeded = seeded.peekable();
+        let (mut seeded, mut latest) = (seeded.peekable(), BTreeMap::<_, JoinHandle<()>>::new());
+        // Faults must not pile up for an API that the application does not use.
+        let mut spawn = move |this: &Rc<Faults>, planned: Planned| {
+            let is_of_request = matches!(planned.fault, Fault::Request(_));
+            let key = planned.on.map(|it| (it.key, is_of_request));
+            if key
+                .and_then(|it| latest.get(&it))
+                .is_none_or(JoinHandle::is_finished)
+            {
+                let handle = this.spawn(planned, Source::Seed, Observer::Nobody);
+                latest.extend(key.map(|it| (it, handle)));
+            }
+        };
         while let Some(planned) = seeded.next_if(|it| it.at.is_none()) {
-            drop(self.schedule(planned, Source::Seed));
+            spawn(self, planned);
         }
         spawn_local(async move {
             let all = async {
-                let began = this.beginning().await;
+                let began = this.injector.relay.beginning().await;
                 for planned in seeded {
                     sleep_until(began + planned.at.unwrap_or_default()).await;
-                    // Faults must not pile up for an API that the application does not use.
-                    if !this.striker.relay.triggers.has_like(&planned)
-                        && !this.preempts_commit(&planned)
-                    {
-                        drop(this.schedule(planned, Source::Seed));
+                    if !this.preempts_commit(&planned) {
+                        spawn(&this, planned);
                     }
                 }
             };
@@ -302,6 +327,6 @@ impl Faults {
         while timeout(POLL, self.tasks.closed()).await.is_err() {
             self.heals.send_replace(());
         }
-        self.striker.cluster.wait_until_whole().await
+        self.injector.cluster.wait_until_in_sync().await
     }
 }

@@ -16,7 +16,6 @@ use crate::error::ChaosError;
 use crate::process::{self, Process};
 use crate::story::Feed;
 
-const EXAMPLE: &str = r#"{"key": "a", "value": "b"}"#;
 /// A longer line is passed on in pieces.
 const PIECE_BYTES: u64 = 1 << 20;
 
@@ -72,7 +71,7 @@ impl Feeder {
         match producer.exited().await {
             0 => written.map_err(failed()),
             _ => Err(ChaosError::Failed(format!(
-                "cannot feed {topic}; each line must be a record, such as {EXAMPLE}\n{}",
+                "cannot feed {topic}:\n{}",
                 log_end(&path)
             ))),
         }

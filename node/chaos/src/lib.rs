@@ -2,10 +2,11 @@
 //!
 //! `seedlog chaos`: runs a user's program against three brokers that fail on purpose, and reports its mistakes.
 //!
-//! The brokers are ordinary `seedlog start` processes, and have no switch for faults. `faults.rs` strikes them with
-//! signals and admin requests, as a [`story`] or a seed says. A relay stands before each broker (`relay/`). It loses,
-//! delays and refuses requests, and records what clients have sent and been told (`history/`). `findings/` compares
-//! that history with the brokers' logs, and `report/` presents the result. `run.rs` takes one run through its phases.
+//! The brokers are ordinary `seedlog start` processes, and have no switch for faults. `faults.rs` schedules the
+//! faults of a [`story`] or a seed, and `injector.rs` strikes with signals and admin requests. A relay stands before each
+//! broker (`relay/`). It loses, delays and refuses requests, and records what clients have sent and been told
+//! (`history/`). `findings/` compares that history with the brokers' logs, and `report/` presents the result. `run.rs`
+//! takes one run through its phases.
 //!
 //! One thread runs all of this. Only the blocking Kafka client (`admin.rs`) runs on others.
 #![allow(missing_docs, reason = "the crate offers no API")]
@@ -20,6 +21,7 @@ mod feed;
 mod findings;
 pub mod guard;
 mod history;
+mod injector;
 mod kind;
 mod logs;
 pub mod options;
@@ -33,5 +35,4 @@ pub mod runner;
 mod scratch;
 mod settle;
 pub mod story;
-mod strike;
 mod supervisor;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
-use seedlog_client::records::{fetch_request, DECOMPRESSED_BYTES_MAX};
+use seedlog_client::records::{fetch_request, READ_LIMITS};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{isolated_offsets, metadata, topic_ref, Isolation, EARLIEST, LATEST};
@@ -13,23 +13,8 @@ use seedlog_core::api::PartitionFetched;
 use seedlog_core::batch::{BatchHeader, HEADER_LEN};
 use seedlog_core::codec::Malformed;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::work::plain;
-use seedlog_net::consumer::{read_partition, ReadLimits};
+use seedlog_net::consumer::{batches, read_partition};
 use seedlog_net::records::{self, Borrowed};
-
-const READ_LIMITS: ReadLimits = ReadLimits {
-    decompress: |attributes, records| plain(attributes, records, DECOMPRESSED_BYTES_MAX).ok(),
-    headers_max: usize::MAX,
-    header_name_bytes_max: usize::MAX,
-};
-
-/// The complete batches of a partition's response.
-pub fn batches(part: &PartitionFetched) -> Result<Vec<(BatchHeader, Bytes)>, Malformed> {
-    records::batches(match &part.records[..] {
-        [only] => only.clone(),
-        pieces => pieces.concat().into(),
-    })
-}
 
 /// Visits the records of a batch, with the timestamps that their producer gave them.
 pub fn each_record(
@@ -64,8 +49,15 @@ impl Log {
         isolation: Isolation,
     ) -> Result<Log, ClientError> {
         let mut bounds = BTreeMap::new();
-        let found = with_retries(|| metadata(client, Some(topic)))?.pop();
-        if let Some(found) = found.filter(|it| it.error == ErrorCode::None) {
+        let describe = || match metadata(client, Some(topic))?.pop() {
+            Some(it) if it.error == ErrorCode::UnknownTopicOrPartition => Ok(None),
+            Some(it) => check_code(it.error, &format!("topic {topic}"), None).map(|()| Some(it)),
+            None => Err(ClientErrorKind::NoMetadata {
+                topic: topic.into(),
+            }
+            .into()),
+        };
+        if let Some(found) = with_retries(describe)? {
             let starts = isolated_offsets(client, &found, EARLIEST, isolation)?;
             let ends = isolated_offsets(client, &found, LATEST, isolation)?;
             bounds.extend(

@@ -15,14 +15,15 @@ use crate::cluster::Paths;
 use crate::error::ChaosError;
 use crate::faults::Source;
 use crate::feed::Feeder;
-use crate::findings::{exits, transactions, Finding, Level, Settled};
+use crate::findings::{exits, transactions, Finding, Settled};
 use crate::guard::CANNOT_RUN;
+use crate::history::Timeline;
 use crate::kind::Kind;
 use crate::options::Options;
 use crate::process::STOP_TIMEOUT;
 use crate::report::Report;
-use crate::settle::{settle, PATIENCE};
-use crate::story::{Line, Seeded, Story, Topic};
+use crate::settle::{settle, SETTLE_TIMEOUT};
+use crate::story::{Line, Seeded, Topic};
 use crate::supervisor::Supervisor;
 
 /// After this time without a request, the user gets a hint.
@@ -50,7 +51,6 @@ enum Ending {
 
 pub struct Run<'a> {
     pub options: &'a Options,
-    pub story: &'a Story,
     pub supervisor: &'a Supervisor,
     pub paths: &'a Paths,
 }
@@ -63,15 +63,15 @@ impl Run<'_> {
         interrupt: impl Future<Output = ()>,
     ) -> Result<Report, ChaosError> {
         let (options, faults) = (self.options, &self.supervisor.faults);
-        let striker = &faults.striker;
-        striker.cluster.wait_until_whole().await?;
+        let injector = &faults.injector;
+        injector.cluster.wait_until_in_sync().await?;
         self.prepare().await?;
         let (exit_sender, mut exits) = unbounded_channel();
-        striker.app.start(
+        injector.app.start(
             options,
             &self.paths.binary,
             addresses,
-            &striker.relay,
+            &injector.relay,
             exit_sender,
         )?;
         if options.command.is_empty() {
@@ -84,18 +84,18 @@ impl Run<'_> {
             let (faults, paths, admin, mut is_over) = (
                 faults.clone(),
                 self.paths.clone(),
-                striker.cluster.admin(),
+                injector.cluster.admin(),
                 is_over.subscribe(),
             );
             feeds.spawn_local(async move {
                 tokio::select! {
-                    _ = faults.beginning() => {}
+                    _ = faults.injector.relay.beginning() => {}
                     _ = is_over.wait_for(|it| *it) => {}
                 }
                 feeder
                     .run(paths, admin, is_over)
                     .await
-                    .unwrap_or_else(|it| faults.striker.fail(it))
+                    .unwrap_or_else(|it| faults.injector.fail(it))
             });
         }
         let mut end_faults = async || {
@@ -116,7 +116,7 @@ impl Run<'_> {
 
     /// Creates the topics, and schedules the faults.
     async fn prepare(&self) -> Result<(), ChaosError> {
-        let (story, mut topics) = (self.story, Vec::<Topic>::new());
+        let (story, mut topics) = (&self.supervisor.story, Vec::<Topic>::new());
         let declared = story.lines().rev().filter_map(|line| match line {
             Line::Topic(it) => Some(it.clone()),
             _ => None,
@@ -153,18 +153,18 @@ impl Run<'_> {
 
     /// Waits until the command ends by itself, or else until the standard input closes. Restarts a service.
     async fn exit(&self, exits: &mut UnboundedReceiver<u8>) -> Result<u8, ChaosError> {
-        let (striker, has_duration) = (
-            &self.supervisor.faults.striker,
-            self.story.duration().is_some(),
+        let (injector, has_duration) = (
+            &self.supervisor.faults.injector,
+            self.supervisor.story.duration().is_some(),
         );
-        let Some(app) = striker.app.service() else {
+        let Some(app) = injector.app.service() else {
             let (sender, closed) = oneshot::channel();
             std::thread::spawn(|| sender.send(io::copy(&mut io::stdin(), &mut io::sink())));
             let _ = closed.await;
             return Ok(0);
         };
         while let Some(code) = exits.recv().await {
-            let has_begun = *striker.relay.has_begun.borrow();
+            let has_begun = injector.relay.has_begun();
             if code == CANNOT_RUN && !has_begun {
                 return Err(ChaosError::Usage(
                     "the command was not found, or cannot be run".into(),
@@ -174,14 +174,8 @@ impl Run<'_> {
             let goes_on = has_duration && has_begun;
             match code {
                 0 if !goes_on => {}
-                0 => self.note_exit(
-                    Level::Warning,
-                    "the service has ended by itself, and was started again".into(),
-                ),
-                _ => self.note_exit(
-                    Level::Error,
-                    format!("the command has ended with exit code {code}"),
-                ),
+                0 => self.note_exit(exits::early_end),
+                _ => self.note_failure(format!("the command has ended with exit code {code}")),
             }
             if !goes_on {
                 return Ok(code);
@@ -189,7 +183,7 @@ impl Run<'_> {
             // A fault that is in effect starts the command again itself.
             if !app.is_struck.replace(true) {
                 sleep(RESTART_PAUSE).await;
-                striker.expire_members().await;
+                injector.expire_members().await;
                 app.restart()
                     .map_err(ChaosError::io("cannot start the command again"))?;
                 app.is_struck.set(false);
@@ -198,14 +192,24 @@ impl Run<'_> {
         pending().await
     }
 
-    fn note_exit(&self, level: Level, summary: String) {
-        let history = self.supervisor.faults.striker.relay.history.borrow();
+    fn note_failure(&self, summary: String) {
+        self.note_exit(|timeline| exits::failure(timeline, summary));
+    }
+
+    fn note_exit(&self, explain: impl FnOnce(&Timeline) -> Finding) {
+        let finding = explain(
+            &self
+                .supervisor
+                .faults
+                .injector
+                .relay
+                .history
+                .borrow()
+                .timeline,
+        );
         let found = &mut self.supervisor.found.borrow_mut().found;
-        if found.iter().filter(|it| it.level == level).count() < EXITS_MAX {
-            found.push(Finding {
-                level,
-                ..exits::finding(&history.timeline, summary)
-            });
+        if found.iter().filter(|it| it.level == finding.level).count() < EXITS_MAX {
+            found.push(finding);
         }
     }
 
@@ -214,69 +218,86 @@ impl Run<'_> {
         &self,
         end_faults: &mut impl AsyncFnMut() -> Result<(), ChaosError>,
     ) -> Result<Ending, ChaosError> {
-        let (faults, patience) = (&self.supervisor.faults, self.options.settle);
-        let Some(duration) = self.story.duration() else {
+        let (faults, limit) = (&self.supervisor.faults, self.options.settle);
+        let Some(duration) = self.supervisor.story.duration() else {
             return pending().await;
         };
-        if timeout(SILENCE_HINT, faults.beginning()).await.is_err() {
+        if timeout(SILENCE_HINT, faults.injector.relay.beginning())
+            .await
+            .is_err()
+        {
             report_error(&format!("{SILENT} yet. {SILENT_REMEDY}"));
         }
-        let Ok(began) = timeout(patience.unwrap_or(PATIENCE), faults.beginning()).await else {
+        let Ok(began) = timeout(
+            limit.unwrap_or(SETTLE_TIMEOUT),
+            faults.injector.relay.beginning(),
+        )
+        .await
+        else {
             return Ok(Ending::Silent);
         };
         sleep_until(began + duration).await;
         end_faults().await?;
-        settle(self.supervisor, patience).await.map(Ending::Settled)
+        settle(self.supervisor, limit).await.map(Ending::Settled)
     }
 
     /// Stops the command, and judges the run.
     async fn conclude(&self, ending: Ending) -> Result<Report, ChaosError> {
-        let (supervisor, striker) = (self.supervisor, &self.supervisor.faults.striker);
+        let (supervisor, injector) = (self.supervisor, &self.supervisor.faults.injector);
         let mut code = None;
-        if let Some(process) = striker.app.service().map(|it| it.process()) {
+        if let Some(process) = injector.app.service().map(|it| it.process()) {
             let was_running = process.is_running();
             if !process.stop().await {
-                self.note_exit(
-                    Level::Error,
-                    format!(
-                        "the command has ignored SIGTERM for {} s",
-                        STOP_TIMEOUT.as_secs()
-                    ),
-                );
+                self.note_failure(format!(
+                    "the command has ignored SIGTERM for {} s",
+                    STOP_TIMEOUT.as_secs()
+                ));
             }
             let exit = *code.insert(process.exited().await);
             if was_running && !process.was_asked(exit) {
-                self.note_exit(
-                    Level::Error,
-                    format!("the command has ended with exit code {exit} after SIGTERM"),
-                );
+                self.note_failure(format!(
+                    "the command has ended with exit code {exit} after SIGTERM"
+                ));
             }
-            if !*striker.relay.has_begun.borrow()
-                && matches!(ending, Ending::Exited(0) | Ending::Silent)
-            {
+            if !injector.relay.has_begun() && matches!(ending, Ending::Exited(0) | Ending::Silent) {
                 let finding = Finding::new(Kind::NotStruck, SILENT.into(), SILENT_REMEDY);
                 supervisor.found.borrow_mut().found.push(finding);
             }
         }
         // The command may have struck again through the control API.
         supervisor.faults.heal().await?;
-        let history = supervisor.evidence(None).history;
-        let open = supervisor
-            .admin()
-            .run(move |client| Ok(transactions::abort_open(client, &history)?))
-            .await?;
+        let open = self.abort_transactions().await?;
         if code == Some(0) {
             supervisor.found.borrow_mut().found.extend(open);
         }
+        // A signal is the usual end of a cluster without a command.
+        let is_interrupted = matches!(ending, Ending::Interrupted) && code.is_some();
         let settled = match ending {
             Ending::Settled(it) => Some(it),
             Ending::Exited(0) => None,
-            Ending::Interrupted if code.is_none() => None,
+            Ending::Interrupted if !is_interrupted => None,
             Ending::Exited(_) | Ending::Silent | Ending::Interrupted => {
                 supervisor.drop_copies();
                 None
             }
         };
-        supervisor.report(settled).await
+        let mut report = supervisor.report(settled).await?;
+        report.interrupted = is_interrupted;
+        report.passed &= !is_interrupted;
+        Ok(report)
+    }
+
+    async fn abort_transactions(&self) -> Result<Vec<Finding>, ChaosError> {
+        let history = &self.supervisor.faults.injector.relay.history;
+        let clients = history.borrow().transactional_ids.clone();
+        let last_fault = history.borrow().timeline.strikes.back().cloned();
+        let abort = move |client: &mut _| {
+            Ok(transactions::abort_open(
+                client,
+                &clients,
+                last_fault.as_deref(),
+            )?)
+        };
+        self.supervisor.admin().run(abort).await
     }
 }

@@ -16,16 +16,15 @@ use crate::cluster::{advertised, public_port, Cluster, Paths};
 use crate::error::ChaosError;
 use crate::faults::Faults;
 use crate::feed::Feeder;
+use crate::injector::Injector;
 use crate::options::Options;
 use crate::relay::Relay;
 use crate::report::Report;
+use crate::run::Run;
 use crate::scratch::{self, Scratch};
 use crate::story::{Line, Story, BROKERS};
-use crate::strike::Striker;
 use crate::supervisor::Supervisor;
 use crate::{control, guard};
-
-use crate::run::Run;
 
 /// Carries out runs, one after another.
 pub struct Runner {
@@ -147,7 +146,7 @@ impl Runner {
             "cannot listen on {}",
             control.address
         )))?;
-        let striker = Striker {
+        let injector = Injector {
             cluster: Cluster::start(&self.options, paths, &relay, &failures)?,
             app: App::default(),
             relay,
@@ -155,18 +154,17 @@ impl Runner {
         };
         let token = scratch::token()?;
         let addresses = Addresses {
-            bootstrap: striker.cluster.bootstrap.clone(),
+            bootstrap: injector.cluster.bootstrap.clone(),
             control: format!("http://{}/{token}", advertised(&self.options, &control)),
         };
         let supervisor = Rc::new(Supervisor::new(
-            Faults::new(striker, saved),
+            Faults::new(injector, saved),
             seed,
-            self.story.duration(),
+            self.story.clone(),
         ));
         spawn_local(control::serve(supervisor.clone(), listener, token));
         let run = Run {
             options: &self.options,
-            story: &self.story,
             supervisor: &supervisor,
             paths,
         };
@@ -176,8 +174,13 @@ impl Runner {
             () = self.signal(2) => Err(ChaosError::Interrupted),
             outcome = run.carry_out(&addresses, feeders, self.signal(1)) => outcome,
         };
-        let striker = &supervisor.faults.striker;
-        for service in striker.app.service().iter().chain(&striker.cluster.brokers) {
+        let injector = &supervisor.faults.injector;
+        for service in injector
+            .app
+            .service()
+            .iter()
+            .chain(&injector.cluster.brokers)
+        {
             service.retire().await;
         }
         outcome

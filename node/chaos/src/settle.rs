@@ -13,18 +13,17 @@ use tokio::time::sleep;
 use crate::admin;
 use crate::error::ChaosError;
 use crate::findings::groups::{consumed, lags, Lags};
-use crate::findings::{copies, Evidence, Settled};
+use crate::findings::{copies, Settled};
+use crate::history::{Commits, FIRST_COMMIT};
 use crate::logs::Log;
+use crate::story::ExpectedCopy;
 use crate::supervisor::Supervisor;
 
 const POLL: Duration = Duration::from_millis(200);
 /// After this time without progress, the user is told why the run goes on.
 const HINT: Duration = Duration::from_secs(8);
 /// The default for how long the application may make no progress.
-pub const PATIENCE: Duration = Duration::from_secs(60);
-/// The same for a group's first commit, and for missing records that the application has committed and copied past.
-/// Clients commit every 5 s by default.
-const SHORT_PATIENCE: Duration = Duration::from_secs(6);
+pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the application has yet to do.
 #[derive(Debug, PartialEq)]
@@ -58,48 +57,48 @@ fn log_ends(client: &mut Client) -> Result<Offsets, ClientError> {
 
 fn backlog(
     client: &mut Client,
-    evidence: &Evidence,
+    commits: &Commits,
+    expected: &[ExpectedCopy],
     due: &Offsets,
 ) -> Result<Backlog, ClientError> {
-    let history = &evidence.history;
     let open = admin::open_transactions(client)?.into_iter();
     let mut backlog = Backlog {
         transactions: open
             .map(|it| (it.transactional_id, it.start_time_ms))
             .collect(),
-        lags: lags(client, history, due)?,
+        lags: lags(client, commits, due)?,
         missing: 0,
         has_moved_on: false,
         awaits_commit: due.values().any(|it| *it > 0)
-            && consumed(history).iter().any(|it| it.1.offsets.is_empty()),
+            && consumed(commits).iter().any(|it| it.1.offsets.is_empty()),
     };
     if !backlog.lags.is_empty() {
         return Ok(backlog);
     }
     let mut has_missing_tail = false;
-    for copy in &evidence.copies {
+    for copy in expected {
         let comparison = copies::compare(client, copy, Some(due))?;
         backlog.missing += comparison.missing.count;
         has_missing_tail |= comparison.has_missing_tail();
     }
     if backlog.missing > 0 && !has_missing_tail {
-        let (groups, ends) = (consumed(history), log_ends(client)?);
-        let is_input = |topic: &str| evidence.copies.iter().any(|it| it.input == topic);
+        let (groups, ends) = (consumed(commits), log_ends(client)?);
+        let is_input = |topic: &str| expected.iter().any(|it| it.input == topic);
         let mut inputs = ends
             .iter()
             .filter(|(key, end)| **end > 0 && is_input(&key.topic));
         backlog.has_moved_on = !backlog.awaits_commit
             && inputs.all(|(key, _)| groups.iter().any(|it| it.1.offsets.contains_key(key)))
             && backlog.transactions.is_empty()
-            && lags(client, history, &ends)?.is_empty();
+            && lags(client, commits, &ends)?.is_empty();
     }
     Ok(backlog)
 }
 
-/// Waits until the application has dealt with all records that exist now, or has made no progress for `patience`.
+/// Waits until the application has dealt with all records that exist now, or has made no progress for `limit`.
 pub async fn settle(
     supervisor: &Supervisor,
-    patience: Option<Duration>,
+    limit: Option<Duration>,
 ) -> Result<Settled, ChaosError> {
     let due = supervisor
         .admin()
@@ -108,10 +107,22 @@ pub async fn settle(
     let (mut last, mut progress_at, mut has_hinted) = (None, Instant::now(), false);
     let (mut old_transactions, mut unblocked_at) = (None::<BTreeSet<_>>, Instant::now());
     loop {
-        let (evidence, ends, began) = (supervisor.evidence(None), due.clone(), Instant::now());
+        let commits = supervisor
+            .faults
+            .injector
+            .relay
+            .history
+            .borrow()
+            .commits
+            .clone();
+        let (expected, ends, began) = (
+            supervisor.copies.borrow().clone(),
+            due.clone(),
+            Instant::now(),
+        );
         let now = supervisor
             .admin()
-            .run(move |client| Ok(backlog(client, &evidence, &ends)?))
+            .run(move |client| Ok(backlog(client, &commits, &expected, &ends)?))
             .await?;
         // A transaction that a fault has left open hides records until its timeout, which is not the consumer's doing.
         let old = old_transactions.get_or_insert_with(|| now.transactions.clone());
@@ -121,25 +132,26 @@ pub async fn settle(
         }
         let has_caught_up = now.lags.is_empty() && now.missing == 0;
         let is_done = has_caught_up && !now.awaits_commit;
-        let patience = patience.unwrap_or(if has_caught_up || now.has_moved_on {
-            SHORT_PATIENCE
+        // What is left now needs at most one more automatic commit.
+        let limit = limit.unwrap_or(if has_caught_up || now.has_moved_on {
+            FIRST_COMMIT
         } else {
-            PATIENCE
+            SETTLE_TIMEOUT
         });
         let state = Some((now.lags.clone(), now.missing, now.has_moved_on));
         if state != last {
             (last, progress_at) = (state, Instant::now());
         }
-        if is_done || progress_at.max(unblocked_at).elapsed() >= patience {
+        if is_done || progress_at.max(unblocked_at).elapsed() >= limit {
             return Ok(Settled {
                 due,
                 lags: now.lags,
             });
         }
         if progress_at.elapsed() >= HINT && !std::mem::replace(&mut has_hinted, true) {
-            let patience = humantime::format_duration(patience);
+            let limit = humantime::format_duration(limit);
             report_error(&format!(
-                "the application makes no progress; it gets {patience} (--settle)"
+                "the application makes no progress; it gets {limit} (--settle)"
             ));
         }
         // A large comparison must leave the brokers to the application for half of the time.

@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::time::Duration;
 
 use crate::admin::{self, Admin};
 use crate::error::ChaosError;
@@ -11,24 +10,24 @@ use crate::faults::{Faults, Source};
 use crate::findings::{self, Evidence, Finding, Findings, Settled};
 use crate::kind::Kind;
 use crate::report::Report;
-use crate::story::{ExpectedCopy, Line};
+use crate::story::{ExpectedCopy, Line, Story};
 
 pub struct Supervisor {
     pub faults: Rc<Faults>,
     pub seed: Option<u64>,
-    pub duration: Option<Duration>,
-    copies: RefCell<Vec<ExpectedCopy>>,
+    pub story: Story,
+    pub copies: RefCell<Vec<ExpectedCopy>>,
     allowed: RefCell<BTreeSet<Kind>>,
     /// The findings that need no look at the logs.
     pub found: RefCell<Findings>,
 }
 
 impl Supervisor {
-    pub fn new(faults: Rc<Faults>, seed: Option<u64>, duration: Option<Duration>) -> Supervisor {
+    pub fn new(faults: Rc<Faults>, seed: Option<u64>, story: Story) -> Supervisor {
         Supervisor {
             faults,
             seed,
-            duration,
+            story,
             copies: RefCell::default(),
             allowed: RefCell::default(),
             found: RefCell::default(),
@@ -36,7 +35,7 @@ impl Supervisor {
     }
 
     pub fn admin(&self) -> Admin {
-        self.faults.striker.cluster.admin()
+        self.faults.injector.cluster.admin()
     }
 
     /// Carries out a line. Returns what it has struck, if it has struck at once.
@@ -68,17 +67,13 @@ impl Supervisor {
         }
     }
 
-    pub fn evidence(&self, settled: Option<Settled>) -> Evidence {
-        Evidence {
-            history: self.faults.striker.relay.history.borrow().clone(),
-            copies: self.copies.borrow().clone(),
-            settled,
-        }
-    }
-
     /// Reads the logs, and judges the run so far.
     pub async fn report(&self, settled: Option<Settled>) -> Result<Report, ChaosError> {
-        let evidence = self.evidence(settled);
+        let evidence = Evidence {
+            history: self.faults.injector.relay.history.borrow().clone(),
+            copies: self.copies.borrow().clone(),
+            settled,
+        };
         let find = move |client: &mut _| Ok((findings::find(client, &evidence)?, evidence.history));
         let (mut findings, history) = self.admin().run(find).await?;
         let known = self.found.borrow();

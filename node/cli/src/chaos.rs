@@ -49,7 +49,7 @@ pub struct Chaos {
     /// catches up, and it gets SIGTERM. Without this flag, the run ends with the command.
     #[arg(long = "for", value_name = "TIME")]
     duration: Option<String>,
-    /// How long the command may make no progress after the faults. The default is 60s. It is 6s for a group's
+    /// How long the command may make no progress after the faults. The default is 60s. It is 7s for a group's
     /// first commit, and for missing records that the command has moved past.
     #[arg(long, value_name = "TIME", value_parser = time)]
     settle: Option<Duration>,

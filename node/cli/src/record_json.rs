@@ -223,8 +223,8 @@ fn describe_fields_error(error: &serde_json::Error) -> String {
     let cause = cause(error);
     if cause.starts_with("unknown field") {
         return format!(
-            "{}; a record has key, value, headers, timestamp and partition, and --format lines sends each line as a \
-             value",
+            "{}; a record has key, value, headers, timestamp and partition, and `produce --format lines` sends each \
+             line as a value",
             cause.split(", expected").next().unwrap_or_default()
         );
     }

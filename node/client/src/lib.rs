@@ -22,6 +22,7 @@ pub mod outage;
 pub mod partitioner;
 pub mod position;
 pub mod producer;
+pub mod reassign;
 pub mod records;
 pub mod routing;
 pub mod security;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_net::consumer::{self, topic_fetch};
+use seedlog_core::work::plain;
+use seedlog_net::consumer::{self, topic_fetch, ReadLimits};
 use seedlog_net::proxy::{self, Session};
 
 use crate::error::{check_code, with_retries, ClientError};
@@ -14,6 +15,13 @@ use crate::topics::Isolation;
 
 /// The maximum size of a decompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
+
+/// The limits of a command, which reads whatever the broker has accepted.
+pub const READ_LIMITS: ReadLimits = ReadLimits {
+    decompress: |attributes, records| plain(attributes, records, DECOMPRESSED_BYTES_MAX).ok(),
+    headers_max: usize::MAX,
+    header_name_bytes_max: usize::MAX,
+};
 
 /// Parses Kafka's `isolation.level`.
 pub fn isolation(text: &str) -> Result<Isolation, &'static str> {

@@ -233,7 +233,7 @@ fn a_client_that_leaves_with_many_requests_in_flight_is_not_acknowledged() {
     stream.write_all(&frames.concat()).expect("sent");
     until(
         || cluster.report().expect("read").to_string(),
-        |it| it.contains("1 delay"),
+        |it| it.contains("faults   1 delay"),
     );
     drop(stream);
     // The relay notices the close a little later, and only a retry after that counts.
@@ -304,7 +304,11 @@ fn nothing_is_left_however_the_supervisor_ends() {
         ("-INT", Some(130), 0),
     ] {
         let script = "(setsid sleep 1000 &); echo started; sleep 1000";
-        let mut supervisor = spawned(chaos(&tmp).args(["--", "sh", "-c", script]));
+        let mut supervisor = spawned(
+            chaos(&tmp)
+                .args(["--", "sh", "-c", script])
+                .stderr(Stdio::piped()),
+        );
         let mut out = BufReader::new(supervisor.process.stdout.take().expect("piped"));
         assert_eq!(
             out.read_line(&mut String::new()).expect("read"),
@@ -314,6 +318,13 @@ fn nothing_is_left_however_the_supervisor_ends() {
         assert!(processes_with(&name).len() >= 10);
         assert_eq!(stop(&mut supervisor, signal), code);
         until(|| processes_with(&name).join(" "), str::is_empty);
+        let printed = std::io::read_to_string(supervisor.process.stderr.take().expect("piped"))
+            .expect("read");
+        assert_eq!(
+            printed.starts_with("interrupted after"),
+            code.is_some(),
+            "{printed}"
+        );
         assert_eq!(
             fs::read_dir(&tmp).expect("listed").count(),
             left,
@@ -392,6 +403,62 @@ fn a_service_is_crashed_restarted_and_judged() {
 }
 
 #[test]
+fn a_service_that_ends_by_itself_is_told_to_keep_running() {
+    let tmp = scratch_dir("chaos-job");
+    let script = "$S topic list; mkdir ran && exit; $S consume t -K: | $S produce u -K:";
+    let story = ["--for", "1s", "--feed", "t", "--expect", "copy t u by key"];
+    let out = output_of(
+        chaos(&tmp)
+            .current_dir(&tmp)
+            .args(story)
+            .args(["--", "sh", "-c", script]),
+    );
+    let printed = String::from_utf8_lossy(&out.stderr);
+    assert!(
+        out.status.success()
+            && printed.contains("warning exit")
+            && printed.contains("Keep a service running"),
+        "{printed}"
+    );
+    fs::remove_dir_all(&tmp).expect("removed");
+}
+
+#[test]
+fn a_story_that_waits_for_a_request_does_not_hold_up_the_seed() {
+    let tmp = scratch_dir("chaos-seed");
+    let mut command = chaos(&tmp);
+    let waiting = ["produce", "fetch"].map(|it| format!("on {it} 1000000 delay\n"));
+    fs::write(tmp.join("story"), format!("chaos 1\n{}", waiting.concat())).expect("written");
+    command
+        .current_dir(&tmp)
+        .args(["--story", "story", "--seed", "1", "--out", "out"]);
+    let cluster = Cluster::start_with(&mut command).expect("started");
+    let produce = || {
+        shell(&cluster, "echo a | $S produce t");
+        fs::read_to_string(tmp.join("out/story.chaos")).expect("read")
+    };
+    until(produce, |it| it.contains("ms on produce 1 "));
+    drop(cluster);
+    fs::remove_dir_all(&tmp).expect("removed");
+}
+
+#[test]
+fn clients_are_sent_to_the_advertised_host() {
+    // The resolver reads the short form as the same address.
+    let flags = ["chaos", "--host", "127.0.0.2", "--advertise", "127.0.2"];
+    let cluster = Cluster::start_with(seedlog().args(flags)).expect("started");
+    shell(&cluster, "echo a | $S produce t");
+    let request = Request::Metadata(MetadataRequest::default());
+    let described = format!("{:?}", call_at(address(&cluster, 0), &request));
+    assert_eq!(described.matches("\"127.0.2\"").count(), 3, "{described}");
+    assert!(cluster
+        .report()
+        .expect("read")
+        .to_string()
+        .contains("1 record acknowledged"));
+}
+
+#[test]
 fn a_run_that_proves_nothing_fails() {
     let tmp = scratch_dir("chaos-mistakes");
     for (flags, code, words) in [
@@ -403,6 +470,11 @@ fn a_run_that_proves_nothing_fails() {
             "--feed t=absent.json -- true",
             2,
             "absent.json: No such file",
+        ),
+        (
+            "--feed t=Cargo.toml -- true",
+            2,
+            "line 1 of the input: expected a JSON object",
         ),
         ("--topic a/b -- true", 2, "a/b"),
         ("--config num.partition=1", 2, "num.partitions"),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedlog_net::consumer::TopicPartition;
 
 use super::finding::{Cause, Finding, Seconds};
-use crate::history::{Activity, Did, History, Strike, Timeline};
+use crate::history::{Activity, History, Operation, Strike, Timeline};
 use crate::kind::Kind;
 
 /// A producer sends what it has buffered within about this time.
@@ -63,7 +63,8 @@ pub fn repeated(
             .activities
             .iter()
             .filter(|it| *it.partition == *key);
-        let activity = own.find(|it| it.did == Did::Produce && it.offsets.end > offsets.start);
+        let activity =
+            own.find(|it| it.operation == Operation::Produce && it.offsets.end > offsets.start);
         Trace {
             activity,
             fault: activity.and_then(|it| history.timeline.cause_of(&it.origin)),
@@ -87,8 +88,10 @@ fn trace_missing<'a>(
             .iter()
             .filter(|it| *it.partition == *key)
     };
-    let fetch = own().rfind(|it| it.did == Did::Fetch && it.offsets.contains(&offsets.start));
-    let commit = own().find(|it| matches!(it.did, Did::Commit(_)) && it.offsets.end >= offsets.end);
+    let fetch =
+        own().rfind(|it| it.operation == Operation::Fetch && it.offsets.contains(&offsets.start));
+    let commit = own()
+        .find(|it| matches!(it.operation, Operation::Commit(_)) && it.offsets.end >= offsets.end);
     // After a restart, a group without an offset may begin behind the records that it had fetched before.
     let has_reset = |it: &Activity| {
         it.offsets.is_empty()
@@ -96,9 +99,9 @@ fn trace_missing<'a>(
     };
     let commit = commit.filter(|it| !has_reset(it));
     let is_sent = history.fetches.unsent(key, offsets.clone()).is_empty();
-    let evidence = match commit.map(|it| (it, &it.did)) {
+    let evidence = match commit.map(|it| (it, &it.operation)) {
         _ if !is_sent => "No client was sent these records.",
-        Some((commit, Did::Commit(group))) => {
+        Some((commit, Operation::Commit(group))) => {
             return trace_committed(timeline, commit, group, offsets.end)
         }
         _ => "They were sent to a consumer, but no group has committed them.",
@@ -122,8 +125,8 @@ fn trace_committed<'a>(
 ) -> Trace<'a> {
     let origin = &commit.origin;
     let is_later = |it: &Activity| {
-        (&it.did, &it.partition, it.origin.incarnation)
-            == (&commit.did, &commit.partition, origin.incarnation)
+        (&it.operation, &it.partition, it.origin.incarnation)
+            == (&commit.operation, &commit.partition, origin.incarnation)
             && it.offsets.end > commit.offsets.end
     };
     // A marker may follow the last record.

@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use seedlog_core::error_code::ErrorCode;
 
-use super::finding::{Cause, Finding, Seconds};
-use crate::history::{Lane, Origin, Timeline};
+use super::finding::{Cause, Finding, Level, Seconds};
+use crate::history::{Origin, Strike, Timeline};
 use crate::kind::Kind;
+use crate::story::{Fault, ProcessFault, Target};
 
 /// A program that fails over an error has ended within this time.
 const REACTION: Duration = Duration::from_secs(2);
 
 /// Builds the finding for a failure that has just happened.
-pub fn finding(timeline: &Timeline, summary: String) -> Finding {
+pub fn failure(timeline: &Timeline, summary: String) -> Finding {
     let remedy = "Read the command's own output, and handle that error. If the command is meant to exit and be \
                   restarted, add `--allow exit`.";
     let (mut finding, now) = (Finding::new(Kind::Exit, summary, remedy), timeline.now());
@@ -26,14 +27,22 @@ pub fn finding(timeline: &Timeline, summary: String) -> Finding {
             code,
             UnknownMemberId | IllegalGeneration | FencedMemberEpoch | StaleMemberEpoch
         ) {
-            let has_cost_membership =
-                |name, lanes: &[Lane]| name == "evict" || (name, lanes) == ("pause", &[Lane::App]);
-            fault = timeline
-                .last_strike(|it| has_cost_membership(it.name, &it.lanes))
-                .or(fault);
+            let pause = Fault::Process(ProcessFault::Pause, Target::App);
+            let has_cost_membership = |it: &Strike| it.is_eviction() || it.fault == pause;
+            fault = timeline.last_strike(has_cost_membership).or(fault);
         }
     }
     finding.at = Some(Seconds(now));
     finding.fault = fault.as_deref().map(Cause::from);
     finding
+}
+
+/// Builds the warning for a service that has just exited with 0.
+pub fn early_end(timeline: &Timeline) -> Finding {
+    let summary = "the service has ended by itself, and was started again";
+    Finding {
+        level: Level::Warning,
+        remedy: "Keep a service running until it gets SIGTERM. Run a job that is meant to end without --for.",
+        ..failure(timeline, summary.into())
+    }
 }

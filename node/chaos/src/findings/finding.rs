@@ -7,7 +7,7 @@ use std::time::Duration;
 use seedlog_net::consumer::TopicPartition;
 use serde::{Serialize, Serializer};
 
-use crate::history::{Activity, Strike};
+use crate::history::{Origin, Strike};
 use crate::kind::Kind;
 
 /// The most ranges of offsets that a finding lists.
@@ -121,10 +121,10 @@ impl Finding {
         }
     }
 
-    /// Takes the client and the time from what a client has done.
-    pub fn of(mut self, activity: &Activity) -> Finding {
-        self.client = Some(activity.origin.client.to_string());
-        self.at = Some(Seconds(activity.origin.at));
+    /// Takes the client and the time from a request.
+    pub fn of(mut self, origin: &Origin) -> Finding {
+        self.client = Some(origin.client.to_string());
+        self.at = Some(Seconds(origin.at));
         self
     }
 

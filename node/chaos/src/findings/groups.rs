@@ -10,7 +10,7 @@ use seedlog_client::topics::Isolation;
 use seedlog_net::consumer::{Offsets, TopicPartition};
 
 use super::finding::{records, Cause, Finding, Level, Seconds};
-use crate::history::{Did, Group, History, Name};
+use crate::history::{Commits, Group, History, Name, Operation};
 use crate::kind::Kind;
 use crate::logs::Log;
 
@@ -64,8 +64,8 @@ impl Lookups<'_> {
 
 pub fn skipped(client: &mut Client, history: &History) -> Result<Vec<Finding>, ClientError> {
     let (mut lookups, mut findings) = (Lookups::new(client), Vec::new());
-    for jump in &history.commits.jumps {
-        let (Did::Commit(group), partition) = (&jump.did, &jump.partition) else {
+    for skip in &history.commits.skips {
+        let (Operation::Commit(group), partition) = (&skip.operation, &skip.partition) else {
             continue;
         };
         // The commit may have been aborted, or taken back.
@@ -78,10 +78,10 @@ pub fn skipped(client: &mut Client, history: &History) -> Result<Vec<Finding>, C
             "Commit only the offsets of records that the consumer has returned and you have \
                       processed. Look for a seek that runs at each assignment or after an error.";
         let (mut finding, mut count) = (
-            Finding::new(Kind::Skipped, String::new(), remedy).of(jump),
+            Finding::new(Kind::Skipped, String::new(), remedy).of(&skip.origin),
             0,
         );
-        let Range { start, end } = jump.offsets;
+        let Range { start, end } = skip.offsets;
         for gap in history.fetches.unsent(partition, start..end.min(kept)) {
             lookups.read(partition, gap, |offset| {
                 count += 1;
@@ -95,9 +95,9 @@ pub fn skipped(client: &mut Client, history: &History) -> Result<Vec<Finding>, C
         );
         finding.evidence = format!(
             "The group moved from offset {start} to {end} of {partition} at {}. No client was sent these records.",
-            Seconds(jump.origin.at)
+            Seconds(skip.origin.at)
         );
-        let before = history.timeline.cause_of(&jump.origin);
+        let before = history.timeline.cause_of(&skip.origin);
         finding.fault = before.as_deref().map(Cause::from);
         findings.extend((count > 0).then_some(finding));
     }
@@ -105,12 +105,8 @@ pub fn skipped(client: &mut Client, history: &History) -> Result<Vec<Finding>, C
 }
 
 /// The groups that the application consumes. One that takes a new group id at each start abandons its earlier groups.
-pub fn consumed(history: &History) -> Vec<(&Name, &Group)> {
-    let groups = history
-        .commits
-        .groups
-        .iter()
-        .filter(|it| it.1.is_consumed());
+pub fn consumed(commits: &Commits) -> Vec<(&Name, &Group)> {
+    let groups = commits.groups.iter().filter(|it| it.1.is_consumed());
     let latest = groups.clone().map(|it| it.1.last_request.incarnation).max();
     groups
         .filter(|it| Some(it.1.last_request.incarnation) == latest)
@@ -121,9 +117,9 @@ pub fn consumed(history: &History) -> Vec<(&Name, &Group)> {
 pub type Lags = BTreeMap<Name, BTreeMap<TopicPartition, Range<i64>>>;
 
 /// Finds the groups that have not reached `ends`. A partition counts only once the group has committed in it.
-pub fn lags(client: &mut Client, history: &History, ends: &Offsets) -> Result<Lags, ClientError> {
+pub fn lags(client: &mut Client, commits: &Commits, ends: &Offsets) -> Result<Lags, ClientError> {
     let (mut lookups, mut lags) = (Lookups::new(client), Lags::new());
-    for (name, _) in consumed(history)
+    for (name, _) in consumed(commits)
         .into_iter()
         .filter(|it| !it.1.offsets.is_empty())
     {
@@ -144,7 +140,7 @@ pub fn lags(client: &mut Client, history: &History, ends: &Offsets) -> Result<La
 
 /// Says which groups have committed too rarely for the checks to mean much.
 pub fn unchecked(history: &History) -> Vec<String> {
-    let rare = consumed(history)
+    let rare = consumed(&history.commits)
         .into_iter()
         .filter(|it| it.1.commits < FEW_COMMITS);
     let each = rare
@@ -167,7 +163,7 @@ pub fn stalls(
     waited_for: &Lags,
 ) -> Result<Vec<Finding>, ClientError> {
     let mut findings = Vec::new();
-    for (name, mut partitions) in lags(client, history, ends)? {
+    for (name, mut partitions) in lags(client, &history.commits, ends)? {
         partitions.retain(|key, _| waited_for.get(&name).is_some_and(|it| it.contains_key(key)));
         if partitions.is_empty() {
             continue;
@@ -187,10 +183,11 @@ pub fn stalls(
         );
         let commits = history.timeline.activities.iter().rev();
         let mut commits = commits.filter(|it| {
-            it.did == Did::Commit(name.clone()) && partitions.contains_key(&it.partition)
+            it.operation == Operation::Commit(name.clone())
+                && partitions.contains_key(&it.partition)
         });
         let last = commits.next().map_or(&group.last_request, |it| &it.origin);
-        (finding.client, finding.at) = (Some(last.client.to_string()), Some(Seconds(last.at)));
+        finding = finding.of(last);
         let mut later = history
             .timeline
             .strikes

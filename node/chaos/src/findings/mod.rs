@@ -68,7 +68,7 @@ pub fn find(client: &mut Client, evidence: &Evidence) -> Result<Findings, Client
             "{count} not followed after a fault, because too many came before"
         ));
     }
-    if history.commits.has_dropped_jumps {
+    if history.commits.has_dropped_skips {
         findings.unchecked.push(
             "some commits were not checked for skipped records, because too many came before"
                 .into(),

@@ -8,7 +8,7 @@ use seedlog_client::topics::Isolation;
 use seedlog_net::consumer::TopicPartition;
 
 use super::finding::{records, Cause, Finding, Seconds};
-use crate::history::{Activity, Did, Fingerprint, History, Suspect};
+use crate::history::{Activity, Fingerprint, History, Operation, TrackedBatch};
 use crate::kind::Kind;
 use crate::logs::Log;
 
@@ -42,7 +42,7 @@ struct Content {
     attempts: usize,
 }
 
-/// What a topic's log has of the suspects' records.
+/// What a topic's log has of the tracked batches' records.
 #[derive(Debug, Default)]
 struct Found {
     by_content: BTreeMap<u64, Content>,
@@ -55,10 +55,10 @@ fn search(
     client: &mut Client,
     history: &History,
     topic: &str,
-    suspects: &[&Suspect],
+    batches: &[&TrackedBatch],
 ) -> Result<Found, ClientError> {
     let mut found = Found::default();
-    for it in suspects.iter().flat_map(|it| &it.records) {
+    for it in batches.iter().flat_map(|it| &it.records) {
         found.by_content.entry(it.content).or_default().attempts += 1;
         found.by_exact.entry(it.exact).or_default();
     }
@@ -72,7 +72,7 @@ fn search(
             .produces
             .retries
             .get(&it.exact)
-            .map_or(0, |it| it.suspect.floor);
+            .map_or(0, |it| it.batch.floor);
         if let Some(copies) = found
             .by_exact
             .get_mut(&it.exact)
@@ -86,14 +86,14 @@ fn search(
 }
 
 /// Whether a fault has killed the producer before it could retry.
-fn was_killed(history: &History, suspect: &Suspect) -> bool {
-    let (timeline, origin) = (&history.timeline, &suspect.origin);
+fn was_killed(history: &History, batch: &TrackedBatch) -> bool {
+    let (timeline, origin) = (&history.timeline, &batch.origin);
     let has_moved_on = || {
         let later = timeline.activities.iter().filter(|it| {
-            (&it.did, &it.partition) == (&Did::Produce, &suspect.partition)
+            (&it.operation, &it.partition) == (&Operation::Produce, &batch.partition)
                 && (it.origin.incarnation, &it.origin.client)
                     == (origin.incarnation, &origin.client)
-                && it.origin.at > suspect.ended_at
+                && it.origin.at > batch.ended_at
         });
         later.count() > IN_FLIGHT
     };
@@ -101,10 +101,10 @@ fn was_killed(history: &History, suspect: &Suspect) -> bool {
 }
 
 /// Whether a restart or a rebalance lies between a batch and its last copy. The application then repeats its work.
-fn was_reprocessed(history: &History, suspect: &Suspect, places: &BTreeSet<(i32, i64)>) -> bool {
+fn was_reprocessed(history: &History, batch: &TrackedBatch, places: &BTreeSet<(i32, i64)>) -> bool {
     let has_copy = |it: &&Activity| {
         let (partition, offsets) = (&it.partition, &it.offsets);
-        (&it.did, &partition.topic) == (&Did::Produce, &suspect.partition.topic)
+        (&it.operation, &partition.topic) == (&Operation::Produce, &batch.partition.topic)
             && places
                 .range((partition.index, offsets.start)..(partition.index, offsets.end))
                 .next()
@@ -117,8 +117,8 @@ fn was_reprocessed(history: &History, suspect: &Suspect, places: &BTreeSet<(i32,
         .rfind(has_copy)
         .is_none_or(|copy| {
             let cause = history.timeline.cause_of(&copy.origin);
-            copy.origin.incarnation != suspect.origin.incarnation
-                || cause.is_some_and(|it| it.name == "evict")
+            copy.origin.incarnation != batch.origin.incarnation
+                || cause.is_some_and(|it| it.is_eviction())
         })
 }
 
@@ -126,7 +126,7 @@ fn was_reprocessed(history: &History, suspect: &Suspect, places: &BTreeSet<(i32,
 fn judge<'a>(
     history: &History,
     found: &'a Found,
-    suspect: &Suspect,
+    batch: &TrackedBatch,
     record: &Fingerprint,
 ) -> Option<(Kind, &'a Copies)> {
     let (content, exact) = (
@@ -135,12 +135,12 @@ fn judge<'a>(
     );
     match history.produces.retries.get(&record.exact) {
         Some(it) if it.is_sent_again && it.explained > 0 && exact.count > it.explained => {
-            return std::ptr::eq(&*it.suspect, suspect).then_some((Kind::Duplicate, exact));
+            return std::ptr::eq(&*it.batch, batch).then_some((Kind::Duplicate, exact));
         }
         _ => {}
     }
     match content.copies.count {
-        0 if !suspect.is_acknowledged && !found.has_gaps => Some((Kind::GivenUp, &content.copies)),
+        0 if !batch.is_acknowledged && !found.has_gaps => Some((Kind::GivenUp, &content.copies)),
         // With more copies than attempts, the application writes this content anyway.
         count if exact.count > 0 && (2..=content.attempts + 1).contains(&count) => {
             Some((Kind::Resent, &content.copies))
@@ -149,8 +149,8 @@ fn judge<'a>(
     }
 }
 
-fn finding(kind: Kind, suspect: &Suspect, count: u64, places: BTreeSet<(i32, i64)>) -> Finding {
-    let (partition, fate) = (&suspect.partition, &suspect.fate);
+fn finding(kind: Kind, batch: &TrackedBatch, count: u64, places: BTreeSet<(i32, i64)>) -> Finding {
+    let (partition, fate) = (&batch.partition, &batch.fate);
     let (summary, sequel, remedy) = match kind {
         Kind::Duplicate => (
             format!("{} in {partition} twice", records(count, ["is", "are"])),
@@ -169,14 +169,13 @@ fn finding(kind: Kind, suspect: &Suspect, count: u64, places: BTreeSet<(i32, i64
             "Allow retries, flush the producer before the program ends, and check the result of each send.",
         ),
     };
-    let mut finding = Finding::new(kind, summary, remedy);
-    let at = Seconds(suspect.origin.at);
+    let mut finding = Finding::new(kind, summary, remedy).of(&batch.origin);
+    let at = Seconds(batch.origin.at);
     finding.evidence = format!("A Produce at {at} {fate}. {sequel}");
     if places.is_empty() {
-        finding.evidence += &format!(" The batch belongs at offset {} or later.", suspect.floor);
+        finding.evidence += &format!(" The batch belongs at offset {} or later.", batch.floor);
     }
-    (finding.client, finding.at) = (Some(suspect.origin.client.to_string()), Some(at));
-    finding.fault = suspect.fault.as_deref().map(Cause::from);
+    finding.fault = batch.fault.as_deref().map(Cause::from);
     for (index, offset) in places {
         finding.add_offsets(
             &TopicPartition::new(&partition.topic, index),
@@ -187,22 +186,22 @@ fn finding(kind: Kind, suspect: &Suspect, count: u64, places: BTreeSet<(i32, i64
 }
 
 pub fn find(client: &mut Client, history: &History) -> Result<Vec<Finding>, ClientError> {
-    let mut by_topic = BTreeMap::<&str, Vec<&Suspect>>::new();
-    for suspect in &history.produces.suspects {
+    let mut by_topic = BTreeMap::<&str, Vec<&TrackedBatch>>::new();
+    for batch in &history.produces.batches {
         by_topic
-            .entry(&suspect.partition.topic)
+            .entry(&batch.partition.topic)
             .or_default()
-            .push(suspect);
+            .push(batch);
     }
     let mut findings = Vec::new();
-    for (topic, suspects) in by_topic {
-        let found = search(client, history, topic, &suspects)?;
+    for (topic, batches) in by_topic {
+        let found = search(client, history, topic, &batches)?;
         // A record that has failed several times is reported for the first.
         let mut reported = BTreeSet::new();
-        for suspect in suspects {
+        for batch in batches {
             let mut by_kind = BTreeMap::<Kind, (u64, BTreeSet<_>)>::new();
-            for record in &suspect.records {
-                let Some((kind, copies)) = judge(history, &found, suspect, record) else {
+            for record in &batch.records {
+                let Some((kind, copies)) = judge(history, &found, batch, record) else {
                     continue;
                 };
                 let identity = if kind == Kind::Duplicate {
@@ -217,13 +216,13 @@ pub fn find(client: &mut Client, history: &History) -> Result<Vec<Finding>, Clie
                 }
             }
             by_kind.retain(|kind, (_, places)| match kind {
-                Kind::Resent => !was_reprocessed(history, suspect, places),
-                Kind::GivenUp => !was_killed(history, suspect),
+                Kind::Resent => !was_reprocessed(history, batch, places),
+                Kind::GivenUp => !was_killed(history, batch),
                 _ => true,
             });
             let each = by_kind.into_iter();
             findings
-                .extend(each.map(|(kind, (count, places))| finding(kind, suspect, count, places)));
+                .extend(each.map(|(kind, (count, places))| finding(kind, batch, count, places)));
         }
     }
     Ok(findings)

@@ -20,7 +20,7 @@ pub fn find(history: &History) -> Vec<Finding> {
                 "Set isolation.level=read_committed.",
             ),
         };
-        let mut finding = Finding::new(Kind::Settings, summary, remedy).of(activity);
+        let mut finding = Finding::new(Kind::Settings, summary, remedy).of(&activity.origin);
         finding.add_offsets(&activity.partition, activity.offsets.clone());
         finding
     });

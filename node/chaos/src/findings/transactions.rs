@@ -1,17 +1,23 @@
 //! Finds the transactions that the application has left open.
 
+use std::collections::BTreeMap;
+
 use seedlog_client::error::{with_retries, ClientError};
 use seedlog_client::routing::Client;
 use seedlog_client::transactions::{open_in, partitions, Producer};
 
 use super::finding::{Cause, Finding};
 use crate::admin;
-use crate::history::History;
+use crate::history::{Name, Strike};
 use crate::kind::Kind;
 
 /// Aborts the open transactions of an application that has ended, because they would hide later records from the last
-/// read. Returns a finding for each.
-pub fn abort_open(client: &mut Client, history: &History) -> Result<Vec<Finding>, ClientError> {
+/// read. Returns a finding for each. `clients` has the client of each transactional id.
+pub fn abort_open(
+    client: &mut Client,
+    clients: &BTreeMap<Name, Name>,
+    last_fault: Option<&Strike>,
+) -> Result<Vec<Finding>, ClientError> {
     let mut findings = Vec::new();
     for transaction in admin::open_transactions(client)? {
         let id = &transaction.transactional_id;
@@ -26,11 +32,8 @@ pub fn abort_open(client: &mut Client, history: &History) -> Result<Vec<Finding>
             "It holds up read_committed consumers until its timeout of {} ms.",
             transaction.timeout_ms
         );
-        finding.client = history
-            .transactional_ids
-            .get(&id[..])
-            .map(ToString::to_string);
-        finding.fault = history.timeline.strikes.back().map(|it| Cause::from(&**it));
+        finding.client = clients.get(&id[..]).map(ToString::to_string);
+        finding.fault = last_fault.map(Cause::from);
         for key in partitions(&transaction) {
             let open = with_retries(|| open_in(client, &key))?.into_iter();
             for it in open.filter(|it| it.producer_id == transaction.producer_id) {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use seedlog_core::api::{Request, Response};
 
 use super::names::{Name, Names, Partition};
-use super::timeline::{Activity, Did, Origin, Strike, Timeline};
+use super::timeline::{Activity, Operation, Origin, Strike, Timeline};
+use crate::story::Fault;
 
 const SETTINGS_MAX: usize = 1_000;
 
@@ -54,10 +55,15 @@ pub(super) struct Outcome<'a> {
 }
 
 impl Outcome<'_> {
-    pub fn activity(&self, did: Did, partition: &Partition, offsets: Range<i64>) -> Activity {
+    pub fn activity(
+        &self,
+        operation: Operation,
+        partition: &Partition,
+        offsets: Range<i64>,
+    ) -> Activity {
         Activity {
             origin: self.call.origin.clone(),
-            did,
+            operation,
             partition: partition.clone(),
             offsets,
         }
@@ -75,7 +81,10 @@ impl Outcome<'_> {
         let own = self.connection.fault.clone();
         let sent_at = self.call.origin.at;
         let has_struck_call = |it: &Arc<Strike>| it.until.get().is_none_or(|it| *it >= sent_at);
-        let of_cluster = || self.timeline.last_strike(|it| !it.is_of_request);
+        let of_cluster = || {
+            self.timeline
+                .last_strike(|it| !matches!(it.fault, Fault::Request(_)))
+        };
         own.clone()
             .filter(has_struck_call)
             .or_else(of_cluster)

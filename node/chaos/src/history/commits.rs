@@ -1,6 +1,7 @@
 //! Tracks the groups and their committed offsets.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::error_code::ErrorCode;
@@ -9,9 +10,11 @@ use seedlog_net::consumer::topic_ref;
 use super::call::Outcome;
 use super::fetches::Fetches;
 use super::names::{Name, Names, Partition};
-use super::timeline::{Activity, Did, Origin};
+use super::timeline::{Activity, Operation, Origin};
 
-const JUMPS_MAX: usize = 1_000;
+const SKIPS_MAX: usize = 1_000;
+/// A consumer with the default interval of 5 s has committed within this time.
+pub const FIRST_COMMIT: Duration = Duration::from_secs(7);
 /// A client outside the group that commits this often is a consumer with its own assignment, and no operator.
 const COMMITS_OF_A_CONSUMER: u64 = 3;
 
@@ -37,8 +40,8 @@ impl Group {
 pub struct Commits {
     pub groups: BTreeMap<Name, Group>,
     /// The commits by which a member has passed offsets that no client had been sent.
-    pub jumps: Vec<Activity>,
-    pub has_dropped_jumps: bool,
+    pub skips: Vec<Activity>,
+    pub has_dropped_skips: bool,
     pub count: u64,
 }
 
@@ -149,12 +152,12 @@ impl Commits {
             };
             passed = passed
                 .saturating_add(offset.abs_diff(before.unwrap_or_else(first_sent).min(offset)));
-            let is_jump = is_member && !fetches.unsent(&partition, offsets.clone()).is_empty();
-            let activity = outcome.activity(Did::Commit(name.clone()), &partition, offsets);
-            if is_jump && self.jumps.len() < JUMPS_MAX {
-                self.jumps.push(activity.clone());
+            let is_skip = is_member && !fetches.unsent(&partition, offsets.clone()).is_empty();
+            let activity = outcome.activity(Operation::Commit(name.clone()), &partition, offsets);
+            if is_skip && self.skips.len() < SKIPS_MAX {
+                self.skips.push(activity.clone());
             } else {
-                self.has_dropped_jumps |= is_jump;
+                self.has_dropped_skips |= is_skip;
             }
             outcome.timeline.record(activity);
         }
@@ -169,6 +172,6 @@ impl Commits {
         for group in self.groups.values_mut() {
             group.offsets.retain(|it, _| it.topic != topic);
         }
-        self.jumps.retain(|it| it.partition.topic != topic);
+        self.skips.retain(|it| it.partition.topic != topic);
     }
 }

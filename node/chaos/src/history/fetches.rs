@@ -6,13 +6,13 @@ use std::ops::Range;
 use bytes::Bytes;
 use seedlog_core::api::{FetchRequest, FetchResponse};
 use seedlog_core::batch::{BatchHeader, Marker};
+use seedlog_net::consumer::batches;
 use seedlog_net::consumer::TopicPartition;
 
 use super::call::{Outcome, Setting};
 use super::names::Partition;
 use super::offset_set::OffsetSet;
-use super::timeline::Did;
-use crate::logs;
+use super::timeline::Operation;
 
 /// The most open transactions that are tracked for one connection.
 const TRANSACTIONS_MAX: usize = 100;
@@ -42,7 +42,7 @@ impl Fetches {
         for topic in &response.topics {
             for part in topic.partitions.iter().filter(|it| it.bytes() > 0) {
                 let partition = outcome.names.partition(&topic.topic, part.index);
-                let (Some(partition), Ok(batches)) = (partition, logs::batches(part)) else {
+                let (Some(partition), Ok(batches)) = (partition, batches(part)) else {
                     continue;
                 };
                 let sent = self.sent.entry(partition.clone()).or_default();
@@ -59,7 +59,7 @@ impl Fetches {
                     }
                 }
                 if let Some(offsets) = offsets {
-                    let activity = outcome.activity(Did::Fetch, &partition, offsets);
+                    let activity = outcome.activity(Operation::Fetch, &partition, offsets);
                     outcome.timeline.record(activity);
                 }
             }
@@ -80,7 +80,7 @@ fn find_aborted(outcome: &mut Outcome, partition: &Partition, header: &BatchHead
     if header.is_control() {
         let is_abort = Marker::parse(batch).is_some_and(|it| !it.is_commit);
         if let Some(offsets) = open.remove(&key).filter(|_| is_abort) {
-            let activity = outcome.activity(Did::Fetch, partition, offsets);
+            let activity = outcome.activity(Operation::Fetch, partition, offsets);
             outcome.note_setting(Setting::ReadUncommitted, &activity);
         }
     } else if open.len() < TRANSACTIONS_MAX {

@@ -18,11 +18,11 @@ use seedlog_core::error_code::ErrorCode;
 
 use call::Outcome;
 pub use call::{Call, Connection, Setting};
-pub use commits::{Commits, Group};
+pub use commits::{Commits, Group, FIRST_COMMIT};
 pub use fetches::Fetches;
 pub use names::{Name, Names};
-pub use produces::{Fingerprint, Produces, Suspect};
-pub use timeline::{Activity, Did, Lane, Origin, Strike, Timeline};
+pub use produces::{parts, Fingerprint, Produces, TrackedBatch};
+pub use timeline::{Activity, Lane, Operation, Origin, Strike, Timeline};
 
 #[derive(Clone, Debug, Default)]
 pub struct History {

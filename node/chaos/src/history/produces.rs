@@ -13,7 +13,7 @@ use seedlog_net::records::{self, Borrowed};
 
 use super::call::{Outcome, Setting};
 use super::names::{Names, Partition};
-use super::timeline::{Did, Origin, Strike};
+use super::timeline::{Operation, Origin, Strike};
 use crate::logs;
 
 /// The most records that are tracked. Batches with a producer id can only cause warnings, and get half.
@@ -43,7 +43,7 @@ impl Fingerprint {
 
 /// A batch outside any transaction whose acknowledgement has not come, or has come late.
 #[derive(Debug)]
-pub struct Suspect {
+pub struct TrackedBatch {
     pub origin: Origin,
     pub partition: Partition,
     /// When the client learned the outcome.
@@ -60,7 +60,7 @@ pub struct Suspect {
 /// What has followed the failure of a record without a producer id, which the broker may have appended.
 #[derive(Clone, Debug)]
 pub struct Retries {
-    pub suspect: Arc<Suspect>,
+    pub batch: Arc<TrackedBatch>,
     pub is_sent_again: bool,
     /// The copies in the log that other attempts account for. Equal records in one millisecond have one fingerprint.
     pub explained: usize,
@@ -70,15 +70,16 @@ pub struct Retries {
 pub struct Produces {
     /// The end of the highest acknowledged batch of each partition.
     ends: BTreeMap<Partition, i64>,
-    pub suspects: Vec<Arc<Suspect>>,
+    pub batches: Vec<Arc<TrackedBatch>>,
     /// By [`Fingerprint::exact`].
     pub retries: BTreeMap<u64, Retries>,
-    tracked: usize,
+    tracked_records: usize,
     pub untracked: u64,
     pub acknowledged: u64,
 }
 
-fn parts(request: &ProduceRequest) -> impl Iterator<Item = (&TopicRef, &PartitionProduce)> {
+/// The partitions of a request, each with its topic.
+pub fn parts(request: &ProduceRequest) -> impl Iterator<Item = (&TopicRef, &PartitionProduce)> {
     let topics = request.topics.iter();
     topics.flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.topic, it)))
 }
@@ -164,7 +165,7 @@ impl Produces {
                 .acknowledged
                 .insert(partition.clone(), offsets.end);
         }
-        let activity = outcome.activity(Did::Produce, partition, offsets);
+        let activity = outcome.activity(Operation::Produce, partition, offsets);
         if acks != -1 {
             outcome.note_setting(Setting::Acks(acks), &activity);
         }
@@ -183,7 +184,7 @@ impl Produces {
             for it in attempt.fingerprints() {
                 if let Some(retries) = self.retries.get_mut(&it.exact) {
                     // A new process repeats its work, which is no retry.
-                    let failed = &retries.suspect;
+                    let failed = &retries.batch;
                     retries.is_sent_again |= call.origin.at >= failed.ended_at
                         && call.origin.incarnation == failed.origin.incarnation;
                     retries.explained +=
@@ -197,7 +198,7 @@ impl Produces {
         }
         let may_be_doubled = !has_producer && !is_acknowledged && call.is_forwarded;
         let count = attempt.header.record_count.max(0) as usize;
-        if self.tracked + count
+        if self.tracked_records + count
             > if may_be_doubled {
                 RECORDS_MAX
             } else {
@@ -208,8 +209,8 @@ impl Produces {
             return;
         }
         let records = attempt.fingerprints();
-        self.tracked += records.len().max(1);
-        let suspect = Arc::new(Suspect {
+        self.tracked_records += records.len().max(1);
+        let batch = Arc::new(TrackedBatch {
             origin: call.origin.clone(),
             partition: attempt.partition.clone(),
             ended_at: now,
@@ -223,20 +224,20 @@ impl Produces {
             floor: attempt.floor,
             records,
         });
-        for it in suspect.records.iter().filter(|_| may_be_doubled) {
+        for it in batch.records.iter().filter(|_| may_be_doubled) {
             self.retries.entry(it.exact).or_insert_with(|| Retries {
-                suspect: suspect.clone(),
+                batch: batch.clone(),
                 is_sent_again: false,
                 explained: 0,
             });
         }
-        self.suspects.push(suspect);
+        self.batches.push(batch);
     }
 
     pub(super) fn forget_topic(&mut self, topic: &str) {
         self.ends.retain(|it, _| it.topic != topic);
-        self.suspects.retain(|it| it.partition.topic != topic);
+        self.batches.retain(|it| it.partition.topic != topic);
         self.retries
-            .retain(|_, it| it.suspect.partition.topic != topic);
+            .retain(|_, it| it.batch.partition.topic != topic);
     }
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use seedlog_core::error_code::ErrorCode;
 
 use super::names::{Name, Partition};
+use crate::story::{Fault, Planned};
 
 /// The most characters of a client id that are kept.
 const CLIENT_ID_CHARS: usize = 64;
@@ -52,12 +53,17 @@ pub struct Strike {
     pub at: Duration,
     /// The fault's word, such as `crash`.
     pub name: &'static str,
+    pub fault: Fault,
     /// Its line, and what it has struck if the line does not say that.
     pub text: String,
     pub lanes: Vec<Lane>,
     pub until: OnceLock<Duration>,
-    /// Whether it has struck a single request, and no process, leader or member.
-    pub is_of_request: bool,
+}
+
+impl Strike {
+    pub fn is_eviction(&self) -> bool {
+        matches!(self.fault, Fault::Evict(_))
+    }
 }
 
 /// An event that is no fault.
@@ -70,7 +76,7 @@ pub struct Note {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Did {
+pub enum Operation {
     Produce,
     Fetch,
     /// It names the group.
@@ -81,7 +87,7 @@ pub enum Did {
 #[derive(Clone, Debug)]
 pub struct Activity {
     pub origin: Origin,
-    pub did: Did,
+    pub operation: Operation,
     pub partition: Partition,
     pub offsets: Range<i64>,
 }
@@ -100,6 +106,8 @@ pub struct Timeline {
     /// The latest request that has got an error, with the name of its API.
     pub last_error: Option<(Origin, &'static str, ErrorCode)>,
     pub activities: VecDeque<Activity>,
+    /// Whether older activities were dropped.
+    pub is_truncated: bool,
 }
 
 fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, most: usize) {
@@ -124,16 +132,16 @@ impl Timeline {
     }
 
     /// Records that a fault strikes now. [`Timeline::end`] records its end.
-    pub fn strike(&mut self, name: &'static str, text: String, lanes: Vec<Lane>) -> Arc<Strike> {
+    pub fn strike(&mut self, planned: &Planned, text: String, lanes: Vec<Lane>) -> Arc<Strike> {
         let strike = Arc::new(Strike {
             at: self.now(),
-            name,
+            name: planned.name,
+            fault: planned.fault.clone(),
             text,
-            is_of_request: name != "evict" && matches!(lanes[..], [Lane::Client(_)]),
             lanes,
             until: OnceLock::new(),
         });
-        *self.counts.entry(name).or_default() += 1;
+        *self.counts.entry(planned.name).or_default() += 1;
         push_bounded(&mut self.strikes, strike.clone(), STRIKES_MAX);
         strike
     }
@@ -161,7 +169,7 @@ impl Timeline {
             it.at <= origin.at && it.until.get().is_none_or(|it| *it + RECENT >= origin.at)
         };
         let of_members =
-            self.last_strike(|it| is_recent(it) && (it.name == "evict" || it.lanes == [Lane::App]));
+            self.last_strike(|it| is_recent(it) && (it.is_eviction() || it.lanes == [Lane::App]));
         of_members.or_else(|| self.last_strike(|it| it.at <= origin.at))
     }
 
@@ -185,12 +193,8 @@ impl Timeline {
     }
 
     pub(super) fn record(&mut self, activity: Activity) {
+        self.is_truncated |= self.activities.len() == ACTIVITIES_MAX;
         push_bounded(&mut self.activities, activity, ACTIVITIES_MAX);
-    }
-
-    /// Whether older activities were dropped.
-    pub fn is_truncated(&self) -> bool {
-        self.activities.len() == ACTIVITIES_MAX
     }
 
     pub(super) fn forget_topic(&mut self, topic: &str) {

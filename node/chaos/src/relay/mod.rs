@@ -22,9 +22,9 @@ use seedlog_net::tap::{self, Header};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, Notify};
 use tokio::task::spawn_local;
-use tokio::time::sleep;
+use tokio::time::{sleep, Instant};
 
 use crate::history::{self, Call, History, Lane, Strike};
 use crate::refusals::Refusal;
@@ -42,8 +42,7 @@ const TLS_HELLO: [u8; 2] = [22, 3];
 pub struct Relay {
     pub history: RefCell<History>,
     pub triggers: Triggers,
-    /// Whether the first request has come.
-    pub has_begun: watch::Sender<bool>,
+    first_request: Notify,
 }
 
 /// Accepts the next connection. An error means that descriptors are short, which may pass.
@@ -57,6 +56,21 @@ pub async fn accept(listener: &TcpListener) -> TcpStream {
 }
 
 impl Relay {
+    /// Whether the first request has come.
+    pub fn has_begun(&self) -> bool {
+        self.history.borrow().timeline.began.is_some()
+    }
+
+    /// Waits for the first request, from which a story's times count.
+    pub async fn beginning(&self) -> Instant {
+        loop {
+            if let Some(began) = self.history.borrow().timeline.began {
+                return began.into();
+            }
+            self.first_request.notified().await;
+        }
+    }
+
     /// Relays the listener's connections to a broker. Each lasts until its client or the broker closes it.
     pub async fn serve(self: Rc<Self>, listener: TcpListener, broker: SocketAddr) -> Infallible {
         loop {
@@ -149,7 +163,7 @@ impl Exchange {
         let strike = is_of_request.then(|| {
             let timeline = &mut self.connection.relay.history.borrow_mut().timeline;
             let lanes = vec![Lane::Client(self.call.origin.client.clone())];
-            let strike = timeline.strike(planned.name, planned.text, lanes);
+            let strike = timeline.strike(&planned, planned.text.clone(), lanes);
             self.connection.history.borrow_mut().fault = Some(strike.clone());
             Struck(self.connection.relay.clone(), strike)
         });
@@ -274,11 +288,11 @@ impl Connection {
 
     fn decode(self: &Rc<Self>, frame: &Bytes) -> Option<Exchange> {
         let (header, request) = tap::read_request(frame.clone(), &Limits::DEFAULT).ok()?;
+        if !self.relay.has_begun() {
+            self.relay.first_request.notify_waiters();
+        }
         let mut history = self.relay.history.borrow_mut();
         let call = history.request(&mut self.history.borrow_mut(), &header.client_id, request);
-        self.relay
-            .has_begun
-            .send_if_modified(|it| !std::mem::replace(it, true));
         Some(Exchange {
             connection: self.clone(),
             header,

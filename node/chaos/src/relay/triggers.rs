@@ -8,6 +8,7 @@ use seedlog_core::api::{Request, TopicRef};
 use seedlog_core::batch::parse_header;
 use tokio::sync::oneshot;
 
+use crate::history::parts;
 use crate::refusals::{Effect, Refusal};
 use crate::story::{Cue, Fault, Planned, RequestFault};
 
@@ -67,14 +68,6 @@ impl Triggers {
         receiver
     }
 
-    /// Whether a fault of the same sort already waits for this API.
-    pub fn has_like(&self, planned: &Planned) -> bool {
-        let sort = |it: &Planned| (it.on.map(|it| it.key), std::mem::discriminant(&it.fault));
-        let all = self.0.borrow();
-        all.iter()
-            .any(|it| !it.fired.is_closed() && sort(&it.planned) == sort(planned))
-    }
-
     /// Counts a request, and takes the fault that it triggers. If several are due, the others wait for later requests.
     pub fn take(&self, request: &Request) -> Option<Trigger> {
         let (mut all, mut due) = (self.0.borrow_mut(), None);
@@ -115,17 +108,10 @@ fn sequences(request: &Request) -> Vec<(Sequenced, i32)> {
     let Request::Produce(request) = request else {
         return Vec::new();
     };
-    let each = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().filter_map(|part| {
-            let it = parse_header(part.records.as_deref()?).ok()?;
-            let key = (
-                topic.topic.clone(),
-                part.index,
-                it.producer_id,
-                it.producer_epoch,
-            );
-            it.has_producer().then_some((key, it.base_sequence))
-        })
+    let each = parts(request).filter_map(|(topic, part)| {
+        let it = parse_header(part.records.as_deref()?).ok()?;
+        let key = (topic.clone(), part.index, it.producer_id, it.producer_epoch);
+        it.has_producer().then_some((key, it.base_sequence))
     });
     each.collect()
 }

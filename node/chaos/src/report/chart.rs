@@ -8,7 +8,7 @@ use seedlog_base::logging::escape;
 
 use super::verdict::Report;
 use crate::findings::{Level, Seconds};
-use crate::history::{Did, Lane, Strike};
+use crate::history::{Lane, Operation, Strike};
 use crate::story::BROKERS;
 
 const WIDTH: f64 = 1_100.0;
@@ -120,10 +120,10 @@ impl Chart<'_> {
         // One mark for each pixel keeps the page small.
         let mut marks = BTreeMap::<_, BTreeSet<_>>::new();
         for it in &self.report.timeline.activities {
-            let row = match it.did {
-                Did::Produce => 0,
-                Did::Fetch => 1,
-                Did::Commit(_) => 2,
+            let row = match it.operation {
+                Operation::Produce => 0,
+                Operation::Fetch => 1,
+                Operation::Commit(_) => 2,
             };
             marks
                 .entry((&it.origin.client, row))
@@ -227,7 +227,7 @@ pub fn render(report: &Report) -> Result<String, fmt::Error> {
     let oldest = timeline
         .activities
         .front()
-        .filter(|_| timeline.is_truncated());
+        .filter(|_| timeline.is_truncated);
     let mut chart = Chart {
         report,
         from: oldest.map(|it| it.origin.at).unwrap_or_default(),

@@ -19,7 +19,11 @@ pub fn headline(report: &Report) -> String {
         .seed
         .map(|it| format!("seed {it}: "))
         .unwrap_or_default();
-    let verdict = if report.passed { "passed" } else { "FAILED" };
+    let verdict = match (report.interrupted, report.passed) {
+        (true, _) => "interrupted",
+        (false, true) => "passed",
+        (false, false) => "FAILED",
+    };
     format!(
         "{seed}{verdict} after {:.1} s",
         report.seconds.0.as_secs_f64()

@@ -14,6 +14,8 @@ const FINDINGS_MAX: usize = 100;
 #[derive(Debug, Serialize)]
 pub struct Report {
     pub passed: bool,
+    /// Whether a signal has ended the run early. It has not passed then.
+    pub interrupted: bool,
     pub seed: Option<u64>,
     pub seconds: Seconds,
     /// How many faults of each name have struck.
@@ -61,6 +63,7 @@ impl Report {
         });
         Report {
             passed: found.iter().all(|it| it.level != Level::Error),
+            interrupted: false,
             seed,
             seconds: Seconds(history.timeline.now()),
             faults: history.timeline.counts.clone(),

@@ -95,22 +95,6 @@ pub struct Planned {
     pub lasts: Option<Duration>,
 }
 
-impl Planned {
-    /// Says why the fault cannot strike, or cannot end, in a run with this duration.
-    pub fn obstacle(&self, has_command: bool, duration: Option<Duration>) -> Option<&'static str> {
-        match self.fault {
-            _ if duration.is_some_and(|it| self.at >= Some(it)) => {
-                Some("the faults have ended by then")
-            }
-            Fault::Process(_, Target::App) if !has_command => Some("there is no command"),
-            Fault::Process(_, Target::App) if (self.lasts, duration) == (None, None) => {
-                Some("the command would never go on; add `for TIME`")
-            }
-            _ => None,
-        }
-    }
-}
-
 /// The request that a fault waits for.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Cue {
@@ -122,7 +106,7 @@ pub struct Cue {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fault {
     Process(ProcessFault, Target),
-    MoveLeader(Led),
+    MoveLeader(PartitionRef),
     Evict(Members),
     Request(RequestFault),
 }
@@ -150,13 +134,13 @@ pub enum Target {
     All,
     Node(usize),
     Controller,
-    Leader(Led),
+    Leader(PartitionRef),
     Follower(TopicPartition),
 }
 
 /// A partition whose leader is meant.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Led {
+pub enum PartitionRef {
     Partition(TopicPartition),
     /// The partition of an internal topic that holds this group or transactional id.
     Coordinator(String),

@@ -161,9 +161,9 @@ impl<'a> Words<'a> {
         Ok(TopicPartition::new(topic, number(index, "a partition", 0)?))
     }
 
-    fn coordinator(&mut self) -> Result<Led, String> {
+    fn coordinator(&mut self) -> Result<PartitionRef, String> {
         let name = self.of()?.next("a group or a transactional id")?;
-        Ok(Led::Coordinator(name.into()))
+        Ok(PartitionRef::Coordinator(name.into()))
     }
 
     /// Takes `value N`, which seeds a choice.
@@ -277,9 +277,9 @@ fn planned(words: &mut Words) -> Result<Planned, String> {
         "stop" => Fault::Process(ProcessFault::Stop, target(words)?),
         "pause" => Fault::Process(ProcessFault::Pause, target(words)?),
         "move-leader" => Fault::MoveLeader(match words.peek() {
-            "" | "value" => Led::Any(words.value()?),
+            "" | "value" => PartitionRef::Any(words.value()?),
             _ if words.take("coordinator") => words.coordinator()?,
-            _ => Led::Partition(words.partition()?),
+            _ => PartitionRef::Partition(words.partition()?),
         }),
         "evict" => Fault::Evict(match words.peek() {
             "" | "value" => Members::Any(words.value()?),
@@ -337,7 +337,7 @@ fn target(words: &mut Words) -> Result<Target, String> {
         "all" => Target::All,
         "app" => Target::App,
         "controller" => Target::Controller,
-        "leader" => Target::Leader(Led::Partition(words.of()?.partition()?)),
+        "leader" => Target::Leader(PartitionRef::Partition(words.of()?.partition()?)),
         "follower" => Target::Follower(words.of()?.partition()?),
         "coordinator" => Target::Leader(words.coordinator()?),
         node => Target::Node(number(&node[1..], "a node", 0)?),

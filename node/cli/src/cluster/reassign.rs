@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::{ArgGroup, Args};
-use seedlog_client::call;
-use seedlog_client::cluster::{self, Partitions, Selector, TopicPartition, CHUNK_SIZE, TIMEOUT_MS};
+use seedlog_client::cluster::{self, Partitions, Selector, TopicPartition, CHUNK_SIZE};
 use seedlog_client::error::{check_code, with_retries, ClientError};
+use seedlog_client::reassign::{request_elections, request_moves, Moves};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::alter_configs;
 use seedlog_core::api::*;
@@ -56,9 +56,6 @@ pub struct Reassign {
     #[arg(long)]
     wait: bool,
 }
-
-/// The target replicas of each partition. `None` cancels its reassignment.
-pub type Moves = BTreeMap<TopicPartition, Option<Vec<NodeId>>>;
 
 /// Runs `cluster reassign`.
 pub fn reassign(
@@ -228,50 +225,12 @@ fn print_result(
 
 fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), CommandError> {
     let mut outcome = Ok(());
-    send(client, moves, |key, result| {
+    request_moves(client, moves, |key, result| {
         let target = moves[key].as_ref();
         let done = target.map_or("cancelled".into(), |it| format!("to {}", ids(it)));
         print_result(&mut outcome, key, result.map(|()| &done[..]), output)
     })?;
     outcome
-}
-
-/// Asks the controller for these moves, and passes its answer for each to `take`.
-pub fn send(
-    client: &mut Client,
-    moves: &Moves,
-    mut take: impl FnMut(&TopicPartition, Result<(), ClientError>) -> Result<(), CommandError>,
-) -> Result<(), CommandError> {
-    for some in Vec::from_iter(moves).chunks(CHUNK_SIZE) {
-        let topics = some.iter().map(|&(key, replicas)| TopicTargets {
-            name: key.topic.clone(),
-            partitions: vec![PartitionTarget {
-                index: key.index,
-                replicas: replicas.clone(),
-            }],
-        });
-        let request = AlterPartitionReassignmentsRequest {
-            timeout_ms: TIMEOUT_MS,
-            topics: topics.collect(),
-            ..Default::default()
-        };
-        let response = call!(client, AlterPartitionReassignments, request);
-        check_code(
-            response.error,
-            "reassignments",
-            response.error_message.as_deref(),
-        )?;
-        for topic in &response.topics {
-            for it in &topic.partitions {
-                let key = TopicPartition::new(&topic.name, it.index);
-                take(
-                    &key,
-                    check_code(it.error, &key.to_string(), it.error_message.as_deref()),
-                )?;
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Sets the throttle rate for all brokers and for these partitions' topics, or removes it.
@@ -316,44 +275,19 @@ pub fn elect(
     } else {
         Ok(())
     };
-    request_elections(client, &selected, election_type, |key, error, why| {
-        let result = match error {
-            ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
-            error => check_code(error, &key.to_string(), why).map(|()| done),
-        };
-        print_result(&mut outcome, key, result, output)
-    })?;
+    request_elections(
+        client,
+        &Vec::from_iter(selected.keys()),
+        election_type,
+        |key, error, why| {
+            let result = match error {
+                ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
+                error => check_code(error, &key.to_string(), why).map(|()| done),
+            };
+            print_result(&mut outcome, key, result, output)
+        },
+    )?;
     outcome
-}
-
-/// Asks the controller for an election in each of these partitions, and passes its code and message for each to `take`.
-pub fn request_elections(
-    client: &mut Client,
-    partitions: &Partitions,
-    election_type: i8,
-    mut take: impl FnMut(&TopicPartition, ErrorCode, Option<&str>) -> Result<(), CommandError>,
-) -> Result<(), CommandError> {
-    for some in Vec::from_iter(partitions.keys()).chunks(CHUNK_SIZE) {
-        let topics = some.iter().map(|it| TopicElections {
-            name: it.topic.clone(),
-            partitions: vec![it.index],
-        });
-        let request = ElectLeadersRequest {
-            election_type,
-            topics: Some(topics.collect()),
-            timeout_ms: TIMEOUT_MS,
-        };
-        let response = call!(client, ElectLeaders, request);
-        check_code(response.error, "elections", None)?;
-        // The results need not be in the order of the request.
-        for topic in &response.topics {
-            for it in &topic.partitions {
-                let key = TopicPartition::new(&topic.name, it.index);
-                take(&key, it.error, it.error_message.as_deref())?;
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Reorders the replicas so that an unclean election picks the best log.

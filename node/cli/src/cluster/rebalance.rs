@@ -9,6 +9,7 @@ use seedlog_base::config::units;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::{self, Disk, Partitions, TopicPartition};
 use seedlog_client::error::{check_code, with_retries};
+use seedlog_client::reassign::{request_elections, request_moves, Moves};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::alter_configs;
 use seedlog_core::api::{ConfigChange, ELECTION_PREFERRED, OPERATION_DELETE, OPERATION_SET};
@@ -20,7 +21,7 @@ use serde_json::{json, Value};
 
 use super::model::{self, Model};
 use super::obstacles::{awaited_broker, Obstacles};
-use super::reassign::{self, Moves};
+use super::reassign;
 use crate::error::CommandError;
 use crate::output::{bar_of, ids, json_ids, print_json, print_line, print_table, Output};
 
@@ -135,7 +136,7 @@ pub fn rebalance(
     let moves = plan.moves.iter();
     let moves = Moves::from_iter(moves.map(|it| (it.key.clone(), Some(it.to.clone()))));
     let mut refusal = None;
-    reassign::send(client, &moves, |_, result| {
+    request_moves::<CommandError>(client, &moves, |_, result| {
         refusal = refusal.take().or(result.err());
         Ok(())
     })?;
@@ -195,9 +196,9 @@ fn set_auto(
 /// Reordering replicas moves no leader by itself. A preferred replica that is out of sync leads when it is back.
 fn elect_preferred(client: &mut Client, mut all: Partitions) -> Result<(), CommandError> {
     all.retain(|_, it| it.replicas.first() != Some(&it.leader));
-    reassign::request_elections(
+    request_elections(
         client,
-        &all,
+        &Vec::from_iter(all.keys()),
         ELECTION_PREFERRED,
         |key, error, why| match error {
             ErrorCode::ElectionNotNeeded | ErrorCode::PreferredLeaderNotAvailable => Ok(()),

@@ -17,7 +17,7 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use seedlog_client::filter::Filter;
 use seedlog_client::position::Position;
-use seedlog_client::records::{fetch_topics_request, isolation, DECOMPRESSED_BYTES_MAX};
+use seedlog_client::records::{fetch_topics_request, isolation, READ_LIMITS};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
@@ -27,8 +27,7 @@ use seedlog_client::topics::{
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
-use seedlog_core::work::plain;
-use seedlog_net::consumer::{read_partition, ReadError, ReadLimits};
+use seedlog_net::consumer::{read_partition, ReadError};
 use seedlog_net::records::Record;
 
 use crate::advice::with_advice;
@@ -99,12 +98,6 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause of a consumer that has nothing to read.
 const IDLE: Duration = Duration::from_millis(100);
-
-const READ_LIMITS: ReadLimits = ReadLimits {
-    decompress: |attributes, records| plain(attributes, records, DECOMPRESSED_BYTES_MAX).ok(),
-    headers_max: usize::MAX,
-    header_name_bytes_max: usize::MAX,
-};
 
 /// The records that a fetch has returned for one partition.
 struct Fetched {

@@ -16,12 +16,12 @@ use crate::error::ChaosError;
 use crate::history::{Lane, Strike};
 use crate::process::Service;
 use crate::relay::Relay;
-use crate::story::{Fault, Led, Members, Planned, ProcessFault, Target, BROKERS};
+use crate::story::{Fault, Members, PartitionRef, Planned, ProcessFault, Target, BROKERS};
 
 /// The most groups whose members are looked up for one fault.
 const GROUPS_MAX: usize = 100;
 
-pub struct Striker {
+pub struct Injector {
     pub cluster: Cluster,
     pub relay: Rc<Relay>,
     pub app: App,
@@ -62,7 +62,7 @@ impl Located {
     }
 }
 
-impl Striker {
+impl Injector {
     pub fn fail(&self, error: ChaosError) {
         // The run may be over.
         let _ = self.failures.send(error);
@@ -81,7 +81,7 @@ impl Striker {
             .history
             .borrow_mut()
             .timeline
-            .strike(planned.name, text, lanes)
+            .strike(planned, text, lanes)
     }
 
     /// Returns when the fault is in effect.
@@ -90,7 +90,7 @@ impl Striker {
             Fault::Process(fault, target) => {
                 return self.strike_processes(planned, *fault, target).await
             }
-            Fault::MoveLeader(led) => self.move_leader(planned, led).await?,
+            Fault::MoveLeader(named) => self.move_leader(planned, named).await?,
             Fault::Evict(members) => self.evict(planned, members).await?,
             Fault::Request(_) => return cannot("it needs a request"),
         };
@@ -201,8 +201,8 @@ impl Striker {
             Target::All => return Ok(Vec::from_iter(0..BROKERS)),
             Target::Node(node) => return Ok(vec![node]),
             Target::Controller => admin.run(|client| Ok(admin::controller(client)?)).await?,
-            Target::Leader(led) => {
-                let located = self.locate(&led)?;
+            Target::Leader(named) => {
+                let located = self.locate(&named)?;
                 let leader = |client: &mut Client| {
                     let key = located.partition(client)?;
                     Ok(admin::partition(client, &key)?.leader)
@@ -237,7 +237,7 @@ impl Striker {
         found.map_or_else(|| cannot("the partition has no follower that is up"), Ok)
     }
 
-    fn locate(&self, led: &Led) -> Result<Located, ChaosError> {
+    fn locate(&self, named: &PartitionRef) -> Result<Located, ChaosError> {
         let history = self.relay.history.borrow();
         let groups = history.commits.groups.keys().map(|it| (OFFSETS_TOPIC, it));
         let ids = history
@@ -246,15 +246,15 @@ impl Striker {
             .map(|it| (TRANSACTIONS_TOPIC, it));
         let mut coordinated = groups.chain(ids);
         let of_name = |(topic, name): (_, &Arc<str>)| Located::Coordinator(topic, name.to_string());
-        match led {
-            Led::Partition(it) => Ok(Located::Partition(it.clone())),
-            Led::Coordinator(name) => match coordinated.find(|it| **it.1 == *name) {
+        match named {
+            PartitionRef::Partition(it) => Ok(Located::Partition(it.clone())),
+            PartitionRef::Coordinator(name) => match coordinated.find(|it| **it.1 == *name) {
                 Some(it) => Ok(of_name(it)),
                 None => cannot(format!(
                     "no client has used a group or a transactional id named {name}"
                 )),
             },
-            Led::Any(value) => {
+            PartitionRef::Any(value) => {
                 let partitions = history
                     .names
                     .partitions()
@@ -268,8 +268,12 @@ impl Striker {
         }
     }
 
-    async fn move_leader(&self, planned: &Planned, led: &Led) -> Result<Arc<Strike>, ChaosError> {
-        let located = self.locate(led)?;
+    async fn move_leader(
+        &self,
+        planned: &Planned,
+        named: &PartitionRef,
+    ) -> Result<Arc<Strike>, ChaosError> {
+        let located = self.locate(named)?;
         let describe = |client: &mut Client| {
             let key = located.partition(client)?;
             Ok((admin::partition(client, &key)?, key))
@@ -277,8 +281,7 @@ impl Striker {
         let (found, key) = self.cluster.admin().run(describe).await?;
         let (old, new) = (found.leader, self.follower(found.leader, &found.isr)?);
         let detail = format!("{key} from n{} to n{}", old.0, new.0);
-        let elect =
-            move |client: &mut Client| Ok(admin::elect(client, &key, &found.replicas, new)?);
+        let elect = move |client: &mut Client| Ok(admin::elect(client, key, found.replicas, new)?);
         self.cluster.admin().run(elect).await?;
         Ok(self.record(planned, &detail, vec![Lane::Node(old.0 as usize)]))
     }
