@@ -67,6 +67,9 @@ def waits_for_a_stale_lock_file(is_mended: bool) -> None:
 
 def exits_after_a_timeout(is_mended: bool) -> None:
     producer = new_producer({})
+    # The first record waits for the connections.
+    producer.produce("orders", "first")
+    producer.flush()
     while not STOP.wait(0.01):
         producer.produce("orders", str(uuid.uuid4()))
         if producer.flush(25 if is_mended else 0.25) > 0:

@@ -88,7 +88,9 @@ def catch(binary: str, folder: Path, mistake: Mistake) -> None:
 
     def is_wanted(it: dict[str, Any]) -> bool:
         words = it["summary"] + it["evidence"]
-        return (it["level"], it["kind"]) == (mistake.level, mistake.kind) and mistake.words in words
+        # A busy machine can cause a timeout too, before any fault.
+        has_cause = bool(it["fault"]) or mistake.kind == "settings"
+        return (it["level"], it["kind"]) == (mistake.level, mistake.kind) and mistake.words in words and has_cause
 
     first = int(os.environ.get("FIRST_SEED", 0))
     for seed in range(first, first + SEEDS_MAX):
@@ -96,7 +98,7 @@ def catch(binary: str, folder: Path, mistake: Mistake) -> None:
         if found := next(filter(is_wanted, report["findings"]), None):
             break
     assert found, f"{mistake} is not caught:\n{report['text']}"
-    assert found["remedy"] and (found["fault"] or mistake.kind == "settings"), found
+    assert found["remedy"], found
     assert mistake.kind == "exit" or found["client"] in ("reader", "writer"), found
     assert mistake.kind in ("exit", "given-up") or found["offsets"], found
     twin = run(seed, "mended")

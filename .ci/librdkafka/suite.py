@@ -30,6 +30,8 @@ WITH_KAFKAS_DELAY = {"0089", "0102", "0113", "0118"}
 # 0059 seeks ten times within 10 s, and with its queue of one record the client sleeps for fetch.queue.backoff.ms, a
 # second, before nearly every fetch: it passes only where one sleep is skipped.
 CLIENT_SETTINGS = {"0059": "fetch.queue.backoff.ms=10\n"}
+# 0115 expects produce() to return before the broker refuses the Metadata request that this very call has caused.
+LATENCY_MS = {"0115": 200}
 KAFKA_FAILS = {"0052", "0077", "0103", "0109", "0115", "0119", "0129"}
 CASES_WITH_A_BROKER = 81
 LIMIT = 1200
@@ -75,6 +77,8 @@ def command(case):
     number, _, form = case.partition(":")
     environment = {"PATH": os.environ["PATH"], "TESTS": number, "TEST_KAFKA_VERSION": "4.0.0",
                    "LD_LIBRARY_PATH": f"{SOURCES}/src:{SOURCES}/src-cpp"}
+    if number in LATENCY_MS:
+        environment["TEST_SOCKEM"] = f"delay={LATENCY_MS[number]}"
     if form == "848":
         environment["TEST_CONSUMER_GROUP_PROTOCOL"] = "consumer"
     elif form not in ("", "full"):
