@@ -211,10 +211,18 @@ error_codes! {
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
     /// The producer must abort its transaction, and may then go on (KIP-890).
     TransactionAbortable = 120, "TRANSACTION_ABORTABLE";
+    /// The member does not hold the record that it acknowledges (KIP-932).
+    InvalidRecordState = 121, "INVALID_RECORD_STATE";
+    /// The connection has no share session of this member.
+    ShareSessionNotFound = 122, "SHARE_SESSION_NOT_FOUND";
+    /// A ShareAcknowledge cannot open a share session.
+    InvalidShareSessionEpoch = 123, "INVALID_SHARE_SESSION_EPOCH";
     /// The node is already a voter.
     DuplicateVoter = 126, "DUPLICATE_VOTER";
     /// The node is not a voter.
     VoterNotFound = 127, "VOTER_NOT_FOUND";
     /// The subscription's regular expression is invalid or too large.
     InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION";
+    /// The broker has no memory for another share session.
+    ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED";
 }

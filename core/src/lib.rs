@@ -29,6 +29,7 @@ mod broker;
 pub mod codec;
 pub mod config;
 pub mod contract;
+mod datagrams;
 #[doc(hidden)]
 pub mod decoders;
 mod dense;
@@ -56,6 +57,7 @@ mod search;
 pub mod secret;
 pub mod seed;
 pub mod shard;
+mod share;
 pub mod storage;
 pub mod time;
 mod timers;

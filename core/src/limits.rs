@@ -24,7 +24,7 @@ pub const CLIENT_ID_CHARS: usize = 128;
 
 /// The pools are divided among at most so many shards. With a smaller share, a shard could not serve a fetch across
 /// many shards, or a request of the largest size, beside other work.
-const SHARES_MAX: u16 = 8;
+pub(crate) const SHARES_MAX: u16 = 8;
 
 /// The bounds of a broker, or of one shard after [`Limits::for_shards`]. [`Limits::DEFAULT`] has the values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

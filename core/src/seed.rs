@@ -34,8 +34,17 @@ pub struct Stream(ChaCha8Rng);
 impl Seed {
     /// Returns the stream of this component.
     pub fn stream(self, key: Key) -> Stream {
+        self.numbered(key as u64)
+    }
+
+    /// Returns the stream for the versions of queues. It has no [`Key`], because programs may match on that enum.
+    pub(crate) fn stream_of_queues(self) -> Stream {
+        self.numbered(6)
+    }
+
+    fn numbered(self, number: u64) -> Stream {
         let mut rng = ChaCha8Rng::from_seed(self.0);
-        rng.set_stream(key as u64);
+        rng.set_stream(number);
         Stream(rng)
     }
 }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::{
     Client, FetchRequest, FetchResponse, LeavingMember, ListOffsetsRequest, PartitionMetadata,
-    PartitionOffsetQuery, ProduceResponse, Request, Response, TopicToDelete,
+    PartitionOffsetQuery, ProduceResponse, Request, Response, ShareAcknowledgeResponse,
+    ShareFetchResponse, TopicToDelete,
 };
 use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
@@ -40,6 +41,7 @@ pub fn client_of(request: &mut Request) -> Option<&mut Client> {
     match request {
         Request::JoinGroup(request) => Some(&mut request.client),
         Request::ConsumerGroupHeartbeat(request) => Some(&mut request.client),
+        Request::ShareGroupHeartbeat(request) => Some(&mut request.client),
         _ => None,
     }
 }
@@ -167,6 +169,8 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
                 .map(|it| (&mut it.host, &mut it.port)),
         ),
         (Response::Fetch(FetchResponse { endpoints, .. }), 6..)
+        | (Response::ShareFetch(ShareFetchResponse { endpoints, .. }), _)
+        | (Response::ShareAcknowledge(ShareAcknowledgeResponse { endpoints, .. }), _)
         | (Response::Produce(ProduceResponse { endpoints, .. }), _) => {
             address.fill(endpoints.iter_mut().map(|it| (&mut it.host, &mut it.port)))
         }

@@ -4,7 +4,9 @@ use seedlog_core::api::table::{Api, ApiRequest, APIS};
 use seedlog_core::api::*;
 use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::image::{FEATURE, LEVEL, TRANSACTIONS_SINCE, TRANSACTION_FEATURE};
+use seedlog_core::image::{
+    FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE, TRANSACTIONS_SINCE, TRANSACTION_FEATURE,
+};
 
 /// The cluster's finalized level of [`FEATURE`], and the metadata offset that it was read at. `None` outside a cluster.
 pub type Finalized = Option<(i16, i64)>;
@@ -57,7 +59,9 @@ fn with_features(
     let own = level.map(|(level, _)| (FEATURE, 1, LEVEL, level));
     let has_transactions = level.is_some_and(|(level, _)| level >= TRANSACTIONS_SINCE);
     let transactions = has_transactions.then_some((TRANSACTION_FEATURE, 0, 2, 2));
-    let features = [Some(("group.version", 0, 1, 1)), own, transactions];
+    let has_share_groups = level.is_some_and(|(level, _)| level >= SHARE_GROUPS_SINCE);
+    let share = has_share_groups.then_some((SHARE_FEATURE, 0, 1, 1));
+    let features = [Some(("group.version", 0, 1, 1)), own, share, transactions];
     for (name, min_version, max_version, level) in features.into_iter().flatten() {
         let supported = SupportedFeature {
             name: name.into(),

@@ -49,6 +49,8 @@ KAFKA_REPLICATED = {
     "offsets.topic.replication.factor": 3,
     "transaction.state.log.replication.factor": 3,
     "transaction.state.log.min.isr": 2,
+    "share.coordinator.state.topic.replication.factor": 3,
+    "share.coordinator.state.topic.min.isr": 2,
 }
 # Kafka is warm when so many rounds in a row have not lowered any cost by this factor.
 STEADY_ROUNDS, STEADY_GAIN = 3, 1.05

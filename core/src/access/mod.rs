@@ -9,6 +9,7 @@ mod granted;
 mod groups;
 mod partitions;
 mod rights;
+mod share_groups;
 mod topics;
 mod transactions;
 

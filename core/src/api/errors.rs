@@ -1,6 +1,6 @@
 //! Finds the error codes in a response.
 
-use super::Response;
+use super::{Response, ShareFetchResponse};
 use crate::error_code::ErrorCode;
 
 impl Response {
@@ -24,6 +24,13 @@ macro_rules! walk {
         }
     };
     ($found:ident, $it:ident) => { () };
+}
+
+fn visit_share_fetch(response: &ShareFetchResponse, found: &mut impl FnMut(ErrorCode)) {
+    let parts = response.topics.iter().flat_map(|it| &it.partitions);
+    let errors = parts.flat_map(|it| [it.error, it.acknowledge_error]);
+    let all = [response.error].into_iter().chain(errors);
+    all.filter(|it| *it != ErrorCode::None).for_each(found);
 }
 
 fn visit_errors(response: &Response, found: &mut impl FnMut(ErrorCode)) {
@@ -88,5 +95,12 @@ fn visit_errors(response: &Response, found: &mut impl FnMut(ErrorCode)) {
         Response::AlterUserScramCredentials(it) => visit!(it.results.error),
         Response::AddRaftVoter(it) => visit!(it.error),
         Response::RemoveRaftVoter(it) => visit!(it.error),
+        Response::ShareGroupHeartbeat(it) => visit!(it.error),
+        Response::ShareGroupDescribe(it) => visit!(it.groups.error),
+        Response::ShareFetch(it) => visit_share_fetch(it, found),
+        Response::ShareAcknowledge(it) => visit!(it.error.topics.partitions.error),
+        Response::DescribeShareGroupOffsets(it) => visit!(it.groups.error.topics.partitions.error),
+        Response::AlterShareGroupOffsets(it) => visit!(it.error.topics.partitions.error),
+        Response::DeleteShareGroupOffsets(it) => visit!(it.error.topics.error),
     }
 }

@@ -1,9 +1,13 @@
 //! The Fetch request and response.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::metadata::Endpoint;
 use super::topic_ref::{per_topic, TopicRef};
+use crate::batch::BatchHeader;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
 use crate::schema;
@@ -207,5 +211,39 @@ impl PartitionFetched {
     /// Returns the size of the records, in bytes.
     pub fn bytes(&self) -> usize {
         self.records.iter().map(Bytes::len).sum()
+    }
+}
+
+/// Finds the batches of one partition's result that a consumer must not see. The broker sends them too.
+#[doc(hidden)]
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct AbortFilter {
+    /// The aborted transactions that begin after the batches so far, the next one last.
+    ahead: Vec<AbortedTransaction>,
+    /// The producer ids of those that have begun, and whose marker is yet to come.
+    open: BTreeSet<i64>,
+}
+
+impl AbortFilter {
+    /// Starts before the first batch of this result.
+    pub fn new(fetched: &PartitionFetched) -> AbortFilter {
+        let mut ahead = fetched.aborted.clone().unwrap_or_default();
+        ahead.sort_by_key(|it| Reverse(it.first_offset));
+        let open = BTreeSet::new();
+        AbortFilter { ahead, open }
+    }
+
+    /// Takes the next batch. Returns whether it is a marker, or belongs to an aborted transaction.
+    pub fn hides(&mut self, header: &BatchHeader) -> bool {
+        let has_begun = |it: &mut AbortedTransaction| it.first_offset < header.next_offset();
+        while let Some(begun) = self.ahead.pop_if(has_begun) {
+            self.open.insert(begun.producer_id);
+        }
+        if header.is_control() {
+            self.open.remove(&header.producer_id);
+            return true;
+        }
+        header.is_transactional() && self.open.contains(&header.producer_id)
     }
 }

@@ -51,6 +51,10 @@ impl Response {
                 };
                 elements(&response.topics) + parts.map(bytes).sum::<usize>() as u64
             }
+            Response::ShareFetch(response) => {
+                let parts = response.topics.iter().flat_map(|topic| &topic.partitions);
+                self.heap_bytes() + parts.map(|part| part.bytes() as u64).sum::<u64>()
+            }
             Response::ListOffsets(response) => elements(&response.topics),
             Response::OffsetForLeaderEpoch(response) => elements(&response.topics),
             Response::DeleteRecords(response) => elements(&response.topics),

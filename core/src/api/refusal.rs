@@ -7,6 +7,9 @@ use super::credentials::*;
 use super::produce::InitProducerIdResponse;
 use super::quotas::*;
 use super::replicas::*;
+use super::share_fetch::*;
+use super::share_groups::*;
+use super::share_offsets::*;
 use super::table::{Request, Response};
 use super::topics::*;
 use super::transactions::*;
@@ -14,7 +17,7 @@ use crate::error_code::ErrorCode;
 
 impl Request {
     /// Builds the response in which every item has this error. Returns [`Response::Nothing`] for a request about
-    /// partitions' records, groups or the connection.
+    /// partitions' records, consumer groups or the connection.
     pub(crate) fn refusal(&self, error: ErrorCode, why: &str) -> Response {
         let text = || Some(why.to_string());
         let altered = |resource_type, name: &String| ResourceAltered {
@@ -170,6 +173,48 @@ impl Request {
                 error,
                 ..ListTransactionsResponse::default()
             }),
+            _ => self.share_refusal(error, why),
+        }
+    }
+
+    /// Continues [`Request::refusal`] for the APIs of share groups.
+    fn share_refusal(&self, error: ErrorCode, why: &str) -> Response {
+        let text = || (!why.is_empty()).then(|| why.to_string());
+        macro_rules! top_level {
+            ($api:ident, $response:ident) => {
+                Response::$api($response {
+                    error,
+                    error_message: text(),
+                    ..Default::default()
+                })
+            };
+        }
+        match self {
+            Request::ShareGroupHeartbeat(_) => {
+                top_level!(ShareGroupHeartbeat, ShareGroupHeartbeatResponse)
+            }
+            Request::ShareFetch(_) => top_level!(ShareFetch, ShareFetchResponse),
+            Request::ShareAcknowledge(_) => top_level!(ShareAcknowledge, ShareAcknowledgeResponse),
+            Request::AlterShareGroupOffsets(_) => {
+                top_level!(AlterShareGroupOffsets, AlterShareGroupOffsetsResponse)
+            }
+            Request::DeleteShareGroupOffsets(_) => {
+                top_level!(DeleteShareGroupOffsets, DeleteShareGroupOffsetsResponse)
+            }
+            Request::ShareGroupDescribe(request) => {
+                let ids = request.groups.iter();
+                let groups = ids
+                    .map(|id| DescribedShareGroup::failed(id, error, text()))
+                    .collect();
+                Response::ShareGroupDescribe(ShareGroupDescribeResponse { groups })
+            }
+            Request::DescribeShareGroupOffsets(request) => {
+                let ids = request.groups.iter().map(|it| &it.group_id);
+                let groups = ids
+                    .map(|id| ShareGroupOffsets::failed(id, error, text()))
+                    .collect();
+                Response::DescribeShareGroupOffsets(DescribeShareGroupOffsetsResponse { groups })
+            }
             _ => self.outcome(error, why),
         }
     }

@@ -99,9 +99,22 @@ macro_rules! with_apis {
                     versions(0, 1), flexible_since(0);
                 DescribeTopicPartitions = 75, DescribeTopicPartitionsRequest -> DescribeTopicPartitionsResponse,
                     versions(0, 0), flexible_since(0);
+                ShareGroupHeartbeat = 76, ShareGroupHeartbeatRequest -> ShareGroupHeartbeatResponse,
+                    versions(1, 1), flexible_since(0);
+                ShareGroupDescribe = 77, ShareGroupDescribeRequest -> ShareGroupDescribeResponse,
+                    versions(1, 1), flexible_since(0);
+                ShareFetch = 78, ShareFetchRequest -> ShareFetchResponse, versions(1, 2), flexible_since(0);
+                ShareAcknowledge = 79, ShareAcknowledgeRequest -> ShareAcknowledgeResponse,
+                    versions(1, 2), flexible_since(0);
                 AddRaftVoter = 80, AddRaftVoterRequest -> AddRaftVoterResponse,
                     versions(0, 0), flexible_since(0);
                 RemoveRaftVoter = 81, RemoveRaftVoterRequest -> RemoveRaftVoterResponse,
+                    versions(0, 0), flexible_since(0);
+                DescribeShareGroupOffsets = 90, DescribeShareGroupOffsetsRequest -> DescribeShareGroupOffsetsResponse,
+                    versions(0, 1), flexible_since(0);
+                AlterShareGroupOffsets = 91, AlterShareGroupOffsetsRequest -> AlterShareGroupOffsetsResponse,
+                    versions(0, 0), flexible_since(0);
+                DeleteShareGroupOffsets = 92, DeleteShareGroupOffsetsRequest -> DeleteShareGroupOffsetsResponse,
                     versions(0, 0), flexible_since(0);
             }
             // The connection handles these APIs itself.

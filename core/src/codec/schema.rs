@@ -188,6 +188,19 @@ macro_rules! schema {
     };
 }
 
+/// Builds a `#[non_exhaustive]` message from some of its fields, as a struct literal with `..Default::default()` would.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! message {
+    ($type:path { $($field:ident $(: $value:expr)?),* $(,)? }) => {{
+        let mut message = <$type>::default();
+        $(message.$field = $crate::message!(@value $field $($value)?);)*
+        message
+    }};
+    (@value $field:ident) => { $field };
+    (@value $field:ident $value:expr) => { $value };
+}
+
 #[cfg(test)]
 mod tests {
     use crate::codec::{Field, Form, Malformed, Reader, Type, Wire, Writer};

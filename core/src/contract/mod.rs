@@ -8,6 +8,7 @@ mod halt;
 mod login;
 pub mod peer;
 mod proxy;
+mod queues;
 mod report;
 mod shard_message;
 mod transactions;
@@ -19,12 +20,17 @@ pub use halt::{DiskAction, HaltCause, LOCAL_STORE, OTHER_VOTERS};
 pub use login::{
     Audit, AuditEvent, Denial, LoginCheck, LoginJob, LoginResult, Origin, TokenClaims,
 };
+pub use queues::QueueReport;
+pub(crate) use queues::{
+    Acknowledgements, DeadLetter, Holder, LogBounds, OpenRange, QueueDatagram, QueueFetch,
+    QueueRequest, QueueSave, QueueSaved, QueueValue,
+};
 pub use report::{JournalReport, PeerReport, QuorumReport};
+pub(crate) use shard_message::{Internal, SessionRequest, ShardParts};
 pub use shard_message::{
     InternalRequest, PartitionRequest, PartitionResult, QuotaUse, ShardMessage, ShardRequest,
     ShardResponse,
 };
-pub(crate) use shard_message::{SessionRequest, ShardParts};
 pub use transactions::{TransactionClient, TransactionEvent, TransactionRef};
 
 use crate::api::{Request, Response};

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 pub use super::proxy::{Proxied, ProxiedResponse, PROXY_SINCE};
+pub use super::queues::QueueMessage;
 pub use super::transactions::{
     CoordinatorPosition, Enlist, EnlistPartition, Enlisted, Markers, PartitionMarker,
 };
@@ -399,6 +400,7 @@ messages! {
     Marked(Markers) = 17;
     Proxied(Proxied) = 18;
     ProxiedResponse(ProxiedResponse) = 19;
+    Queues(QueueMessage) = 20;
 }
 
 /// One message between two shards. If both belong to one broker, the driver delivers the message itself.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::peer::Datagram;
+use super::queues::{Holder, QueueRequest};
 use super::transactions::{TransactionClient, TransactionRef};
 use crate::api::*;
 use crate::batch::Marker;
@@ -138,7 +139,7 @@ pub enum ShardMessage {
     QuotaLevel(Arc<QuotaBucket>, Instant),
     /// From the metadata shard: the broker has begun to hand over its leaderships.
     HandingOver,
-    /// A datagram between a transaction coordinator and a leader of the same broker.
+    /// A datagram between a coordinator and a leader of the same broker.
     Transaction(Box<Datagram>),
 }
 
@@ -191,7 +192,23 @@ pub enum ShardRequest {
 /// The content of a [`ShardRequest::Internal`].
 #[derive(Clone, Debug, PartialEq, Hash)]
 #[non_exhaustive]
-pub struct InternalRequest(pub(crate) SessionRequest);
+pub struct InternalRequest(pub(crate) Internal);
+
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub(crate) enum Internal {
+    Session(SessionRequest),
+    Queues(Arc<Holder>, QueueRequest),
+    /// A queue's fetch of one partition, which ends with the batch that holds the offset before this one.
+    ReadUntil(ShardParts, i64),
+    /// To the gateway of a ShareFetch: the fetch has acquired so many bytes, and waits for their save. It has no response.
+    Acquired(u64),
+}
+
+impl From<Internal> for ShardRequest {
+    fn from(request: Internal) -> ShardRequest {
+        ShardRequest::Internal(InternalRequest(request))
+    }
+}
 
 /// A request about the fetch session of the sender's connection.
 #[derive(Clone, Debug, PartialEq, Hash)]
@@ -204,7 +221,7 @@ pub(crate) enum SessionRequest {
 
 impl From<SessionRequest> for ShardRequest {
     fn from(request: SessionRequest) -> ShardRequest {
-        ShardRequest::Internal(InternalRequest(request))
+        Internal::Session(request).into()
     }
 }
 
@@ -295,7 +312,7 @@ const _: () = assert!(size_of::<PartitionResult>() <= 104);
 pub enum ShardResponse {
     /// The result for each slot.
     Partitions(Vec<(u32, PartitionResult)>),
-    /// The controller's response.
+    /// The controller's response, or that of a shard's queues.
     Admin(Response),
     /// The index of the coordinator's partition, and its response or the error for the whole request.
     Groups(u32, Result<Response, ErrorCode>),

@@ -12,8 +12,9 @@ mod login;
 mod quotas;
 mod recent;
 mod request;
+mod share;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use connection::state::{is_produce, Connection};
@@ -23,6 +24,7 @@ use fetch::sessions::Sessions;
 use quotas::buckets::Buckets;
 use recent::RecentSet;
 use request::in_flight::InFlight;
+use share::sessions::ShareSession;
 
 use crate::config::ClientListener;
 use crate::dense::DenseMap;
@@ -46,6 +48,7 @@ pub(crate) struct Gateway {
     next_token: u64,
     purgatory: Purgatory,
     sessions: Sessions,
+    share_sessions: BTreeMap<ConnId, ShareSession>,
     shedding: Shedding,
     /// The ids of this shard's block that are not issued yet.
     producer_ids: Range<i64>,
@@ -116,6 +119,7 @@ impl Gateway {
             next_token: 0,
             purgatory: Purgatory::default(),
             sessions: Sessions::default(),
+            share_sessions: BTreeMap::new(),
             shedding: Shedding::default(),
             producer_ids: 0..0,
             listeners,
@@ -202,6 +206,7 @@ impl Gateway {
             request_deadlines,
             purgatory,
             sessions,
+            share_sessions,
             pools: _,
             next_token: _,
             shedding: _,
@@ -217,7 +222,11 @@ impl Gateway {
         [
             (
                 "sessions of no connection",
-                sessions.connections().filter(has_ended).count(),
+                sessions
+                    .connections()
+                    .chain(share_sessions.keys())
+                    .filter(has_ended)
+                    .count(),
             ),
             ("parked requests", purgatory.len()),
             ("connections with requests", work.len()),

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{Change, CurrentValue, HeldPartitions, TargetValue};
-use crate::api::PartitionsById;
+use crate::api::{DescribedAssignment, DescribedPartitions, PartitionsById};
 use crate::ids::Uuid;
+use crate::image::Image;
 
 /// A topic's id and a partition index.
 pub type Partition = (Uuid, i32);
@@ -34,6 +35,23 @@ pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<
         }
     }
     topics
+}
+
+/// Groups sorted partitions by topic, with the names of the topics that exist.
+pub fn named<'a>(
+    image: &Image,
+    partitions: impl IntoIterator<Item = &'a Partition>,
+) -> DescribedAssignment {
+    let topics = by_topic(partitions).into_iter().filter_map(|it| {
+        Some(DescribedPartitions {
+            topic_id: it.topic_id,
+            topic_name: image.topics().get(&it.topic_id)?.name().into(),
+            partitions: it.partitions,
+        })
+    });
+    DescribedAssignment {
+        topics: topics.collect(),
+    }
 }
 
 /// Returns the change that sets a member's target assignment.

@@ -11,12 +11,14 @@ use super::deadlines::{Deadlines, GroupTimer, Schedule};
 use super::entry::{Entry, Key};
 use super::record::{Change, Record};
 use super::routing::{group_of, offset_fetch_error, refusal};
-use super::state::Groups;
+use super::share::ShareRecord;
+use super::state::{Groups, KEY_BYTES};
 use super::step::Step;
 use super::view::{GroupView, SoftState};
 use crate::api::*;
 use crate::batch::Marker;
-use crate::contract::ShardEvent;
+use crate::codec::Wire;
+use crate::contract::{QueueDatagram, QueueSave, ShardEvent};
 use crate::error_code::ErrorCode;
 use crate::ids::ProducerIdAndEpoch;
 use crate::image::TRANSACTIONS_TOPIC;
@@ -28,7 +30,7 @@ use crate::turn::Turn;
 /// The approximate bytes of groups that one decision scans for expired offsets.
 const SWEEP_BYTES: u64 = 1 << 20;
 
-/// A request to the coordinator, from a client or from a timer.
+/// A request to the coordinator, from a client, a leader or a timer.
 #[derive(Clone, Debug)]
 pub enum Command {
     /// The part of a client's request that concerns the groups of this partition.
@@ -37,6 +39,15 @@ pub enum Command {
     Timer(Arc<str>, GroupTimer),
     /// The expiry scan is due.
     Sweep,
+    /// A leader's saves of queues.
+    Save(Vec<QueueSave>),
+}
+
+/// The response to a [`Command`].
+#[derive(Clone, Debug)]
+pub enum Reply {
+    Client(Response),
+    Saved(Box<QueueDatagram>),
 }
 
 impl Command {
@@ -111,7 +122,7 @@ struct PendingDecision<'a> {
     hard: &'a Groups,
     soft: &'a mut Sessions,
     context: &'a Context<'a>,
-    records: Vec<Record>,
+    records: Vec<Entry>,
     replies: Vec<(Ticket, Response)>,
     reads: Vec<Key>,
 }
@@ -185,6 +196,9 @@ impl<'a> PendingDecision<'a> {
     fn handle_single(&mut self, id: &str, request: &Request) {
         let offsets = matches!(request, Request::OffsetDelete(_));
         self.with(id, offsets, |group, step| {
+            if let Some(response) = group.handle_share(step, request) {
+                return step.respond(response);
+            }
             let outcome = match request {
                 // Kafka has always accepted an empty group id for offset commits.
                 Request::OffsetCommit(it) => {
@@ -228,10 +242,10 @@ impl<'a> PendingDecision<'a> {
         let turn = self.context.turn;
         planted!(turn, FormerCoordinatorServesStableOffsets => return);
         if turn.image.named(TRANSACTIONS_TOPIC).is_some() && !turn.image.is_only_node(turn.config) {
-            self.records.push(Record {
+            self.records.push(Entry::Plain(Record {
                 group: "".into(),
                 change: Change::Offset("".into(), 0, None),
-            });
+            }));
         }
     }
 
@@ -275,23 +289,64 @@ impl<'a> PendingDecision<'a> {
                 })
             }
             Request::DeleteGroups(it) => Response::DeleteGroups(self.delete(&it.groups)),
-            Request::ListGroups(it) => {
-                let unsaved = self
-                    .soft
-                    .groups
-                    .iter()
-                    .filter(|(id, (soft, _))| soft.is_used() && self.hard.get(id).is_none())
-                    .map(|(id, _)| id);
-                let ids = Vec::from_iter(self.hard.all().keys().chain(unsaved).cloned());
-                let groups = ids
-                    .iter()
-                    .filter_map(|id| self.with(id, true, |group, _| group.listed(id, it)));
-                Response::ListGroups(ListGroupsResponse {
-                    error: ErrorCode::None,
-                    groups: groups.collect(),
-                })
+            Request::ListGroups(it) => Response::ListGroups(self.list(it)),
+            Request::ShareGroupDescribe(it) => {
+                let describe = |id: &String| {
+                    self.with(id, false, |group, step| group.describe_share(step, it))
+                };
+                let groups = it.groups.iter().map(describe).collect();
+                Response::ShareGroupDescribe(ShareGroupDescribeResponse { groups })
+            }
+            Request::DescribeShareGroupOffsets(it) => {
+                let groups = it.groups.iter().map(|query| {
+                    self.with(&query.group_id, true, |group, step| {
+                        group.share_or_new().describe_queues(step, query)
+                    })
+                });
+                let groups = groups.collect();
+                Response::DescribeShareGroupOffsets(DescribeShareGroupOffsetsResponse { groups })
             }
             _ => Response::Nothing,
+        }
+    }
+
+    fn list(&mut self, request: &ListGroupsRequest) -> ListGroupsResponse {
+        let unsaved = self
+            .soft
+            .groups
+            .iter()
+            .filter(|(id, (soft, _))| soft.is_used() && self.hard.get(id).is_none())
+            .map(|(id, _)| id);
+        let ids = Vec::from_iter(self.hard.all().keys().chain(unsaved).cloned());
+        let groups = ids
+            .iter()
+            .filter_map(|id| self.with(id, true, |group, _| group.listed(id, request)));
+        ListGroupsResponse {
+            error: ErrorCode::None,
+            groups: groups.collect(),
+        }
+    }
+
+    /// Stores queues. The saves that no longer fit into one batch get no response, and their leader repeats them.
+    fn save(&mut self, saves: &[QueueSave]) -> QueueDatagram {
+        let config = self.context.turn.config;
+        let (mut bytes_left, mut saved) = (config.batch_bytes_max() / 4, Vec::new());
+        let mut is_refused = false;
+        for save in saves {
+            let response = self.with(&save.group, true, |group, step| {
+                is_refused |= group.share_or_new().lacks_capacity_for(step, save.id);
+                group.share_or_new().save(step, save)
+            });
+            bytes_left = bytes_left.saturating_sub(save.bytes() + response.heap_bytes());
+            saved.push(response);
+            if bytes_left == 0 {
+                break;
+            }
+        }
+        QueueDatagram {
+            saved,
+            is_full: is_refused || self.context.bytes + KEY_BYTES >= config.limits.group_bytes,
+            ..Default::default()
         }
     }
 
@@ -342,15 +397,24 @@ impl Ledger for GroupCoordinator {
     type Record = Entry;
     type Key = Key;
     type Request = Command;
-    type Reply = Response;
+    type Reply = Reply;
 
     fn encode(entry: &Entry) -> (Option<Bytes>, Option<Bytes>) {
-        let (key, value) = entry.record().map(Record::encode).unzip();
+        let (key, value) = match entry {
+            Entry::Share(it) => Some(it.encode()),
+            other => other.record().map(Record::encode),
+        }
+        .unzip();
         (key, value.flatten())
     }
 
     fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Entry> {
-        Record::decode(key?, value).ok().map(Entry::Plain)
+        let key = key?;
+        let share = |_| ShareRecord::decode(key, value).map(Entry::Share);
+        Record::decode(key, value)
+            .map(Entry::Plain)
+            .or_else(share)
+            .ok()
     }
 
     fn in_transaction(entry: Entry, producer: ProducerIdAndEpoch) -> Option<Entry> {
@@ -410,6 +474,7 @@ impl Ledger for GroupCoordinator {
         command: Command,
     ) -> Decision<Self> {
         let mut pending = PendingDecision::new(hard, soft, context);
+        let mut saved = None;
         match &command {
             Command::Client(request) => match group_of(request) {
                 Some(id) => pending.handle_single(id, request),
@@ -422,6 +487,9 @@ impl Ledger for GroupCoordinator {
                 pending.with(id, false, |group, step| group.on_timer(step, timer.clone()))
             }
             Command::Sweep => pending.sweep(),
+            Command::Save(saves) => {
+                saved = Some((context.ticket, Reply::Saved(pending.save(saves).into())))
+            }
         }
         let PendingDecision {
             records,
@@ -435,16 +503,17 @@ impl Ledger for GroupCoordinator {
         let lists =
             matches!(&command, Command::Client(it) if matches!(**it, Request::ListGroups(_)));
         let producer = command.producer();
-        let entries = records.into_iter().map(|record| match producer {
-            Some(producer) => Entry::Pending(record, producer),
-            None if planted!(context.turn, PendingOffsetWinsByMarker) => {
+        let entries = records.into_iter().map(|entry| match (entry, producer) {
+            (Entry::Plain(record), Some(producer)) => Entry::Pending(record, producer),
+            (Entry::Plain(record), None) if planted!(context.turn, PendingOffsetWinsByMarker) => {
                 Entry::BelowPending(record)
             }
-            None => Entry::Plain(record),
+            (entry, _) => entry,
         });
+        let replies = replies.into_iter().map(|(to, it)| (to, Reply::Client(it)));
         Decision {
             records: entries.collect(),
-            replies,
+            replies: replies.chain(saved).collect(),
             reads: if lists {
                 Reads::All
             } else {

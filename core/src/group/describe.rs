@@ -1,6 +1,6 @@
 //! Describes a group for admin clients, including what its rebalance waits for.
 
-use super::assignment::{by_topic, Current, Partition, Progress};
+use super::assignment::{named, Current, Progress};
 use super::classic::Phase;
 use super::consumer::preferred_assignor;
 use super::deadlines::GroupTimer;
@@ -9,7 +9,6 @@ use super::step::{millis, Step};
 use super::view::GroupView;
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::image::Image;
 
 /// The authorized operations on a group when no ACL restricts them: Read, Delete, Describe, DescribeConfigs and
 /// AlterConfigs (`AclEntry.supportedOperations`).
@@ -35,22 +34,6 @@ fn state_of(group: &ConsumerGroup) -> &'static str {
         "Stable"
     } else {
         "Reconciling"
-    }
-}
-
-fn named<'a>(
-    image: &Image,
-    partitions: impl IntoIterator<Item = &'a Partition>,
-) -> DescribedAssignment {
-    let topics = by_topic(partitions).into_iter().filter_map(|it| {
-        Some(DescribedPartitions {
-            topic_id: it.topic_id,
-            topic_name: image.topics().get(&it.topic_id)?.name().into(),
-            partitions: it.partitions,
-        })
-    });
-    DescribedAssignment {
-        topics: topics.collect(),
     }
 }
 
@@ -87,9 +70,10 @@ impl GroupView<'_> {
 
     /// Returns the group's entry for ListGroups, if the group passes the request's filters.
     pub fn listed(&self, id: &str, request: &ListGroupsRequest) -> Option<ListedGroup> {
-        let (state, group_type) = match self.consumer() {
-            Some(group) => (state_of(group).to_string(), "consumer"),
-            None => (format!("{:?}", self.phase()), "classic"),
+        let (state, group_type) = match (self.consumer(), self.share()) {
+            (Some(group), _) => (state_of(group).to_string(), "consumer"),
+            (_, Some(group)) => (group.state().to_string(), "share"),
+            (None, None) => (format!("{:?}", self.phase()), "classic"),
         };
         let passes = |filter: &[String], value: &str| {
             filter.is_empty() || filter.iter().any(|it| it.eq_ignore_ascii_case(value))
@@ -111,7 +95,7 @@ impl GroupView<'_> {
             state: "Dead".into(),
             ..DescribedGroup::default()
         };
-        if !self.exists() || self.consumer().is_some() {
+        if !self.exists() || self.consumer().is_some() || self.share().is_some() {
             if request.tells_not_found {
                 response.error = ErrorCode::GroupIdNotFound;
                 response.error_message = Some("there is no such classic group".into());
@@ -144,6 +128,17 @@ impl GroupView<'_> {
             }));
         }
         response
+    }
+
+    /// Handles ShareGroupDescribe for this group.
+    pub fn describe_share(
+        &mut self,
+        step: &Step,
+        request: &ShareGroupDescribeRequest,
+    ) -> DescribedShareGroup {
+        let mut described = self.share_members().describe(step);
+        described.operations = operations(request.operations && described.error == ErrorCode::None);
+        described
     }
 
     /// Handles ConsumerGroupDescribe for this group.

@@ -1,6 +1,7 @@
 //! The entries of the group ledger's log: a record, which may belong to a transaction, or a transaction marker.
 
 use super::record::{Change, Record};
+use super::share::{ShareChange, ShareRecord};
 use super::state::Groups;
 use crate::batch::Marker;
 use crate::ids::ProducerIdAndEpoch;
@@ -13,6 +14,7 @@ pub enum Entry {
     /// An offset in this producer's transaction.
     Pending(Record, ProducerIdAndEpoch),
     Marker(Marker),
+    Share(ShareRecord),
     /// For the planted bug `PendingOffsetWinsByMarker`: a plain record that leaves pending offsets in place.
     BelowPending(Record),
 }
@@ -30,11 +32,17 @@ impl Entry {
     pub fn record(&self) -> Option<&Record> {
         match self {
             Entry::Plain(it) | Entry::Pending(it, _) | Entry::BelowPending(it) => Some(it),
-            Entry::Marker(_) => None,
+            Entry::Marker(_) | Entry::Share(_) => None,
         }
     }
 
     pub fn key(&self) -> Key {
+        if let Entry::Share(ShareRecord { group, change }) = self {
+            return match change {
+                ShareChange::Queue(..) => Key::Offsets(group.clone()),
+                _ => Key::Members(group.clone()),
+            };
+        }
         match self.record() {
             Some(Record {
                 group,
@@ -50,6 +58,7 @@ impl Entry {
             Entry::Plain(record) => groups.apply(record),
             Entry::Pending(record, producer) => groups.apply_pending(producer.id, record),
             Entry::Marker(it) => groups.apply_marker(it.producer_id, it.is_commit),
+            Entry::Share(record) => groups.apply_share(record),
             Entry::BelowPending(record) => groups.store(record),
         }
     }

@@ -124,6 +124,9 @@ impl<'a> GroupView<'a> {
         allowed: Result<(), ErrorCode>,
         is_pending: bool,
     ) -> Vec<TopicOutcomes> {
+        let allowed = self
+            .share()
+            .map_or(allowed, |_| Err(ErrorCode::GroupIdNotFound));
         let mut more = 0;
         let mut batch = 0;
         let expires_ms = match request.retention_time_ms {
@@ -259,7 +262,7 @@ impl<'a> GroupView<'a> {
         step: &mut Step,
         request: &OffsetDeleteRequest,
     ) -> Result<(), ErrorCode> {
-        if !self.exists() {
+        if !self.exists() || self.share().is_some() {
             return Err(ErrorCode::GroupIdNotFound);
         }
         if self.has_members() && self.protocol_type() != CONSUMER {
@@ -344,6 +347,7 @@ impl<'a> GroupView<'a> {
             step.write(Change::TargetEpoch(None));
             step.write(Change::Epoch(None));
         }
+        self.share().inspect(|it| it.delete(step));
         *self.soft = Default::default();
         step.cancel_all();
         Ok(())
@@ -356,6 +360,9 @@ impl<'a> GroupView<'a> {
         let Some(group) = self.hard else {
             return;
         };
+        if group.share.exists() {
+            return group.share.sweep(step);
+        }
         let changed_ms = group
             .classic
             .as_ref()

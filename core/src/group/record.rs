@@ -199,11 +199,14 @@ const OFFSET: (i16, Form) = (4, Form::Flexible);
 const CLASSIC: (i16, Form) = (3, Form::Classic);
 const CONSUMER: (i16, Form) = (0, Form::Flexible);
 
-fn write_value(value: Option<&impl Wire>, format: (i16, Form)) -> Option<Bytes> {
+pub(super) fn write_value(value: Option<&impl Wire>, format: (i16, Form)) -> Option<Bytes> {
     value.map(|it| write_versioned(it, format))
 }
 
-fn read_value<T: Wire>(bytes: Option<&[u8]>, format: (i16, Form)) -> Result<Option<T>, Malformed> {
+pub(super) fn read_value<T: Wire>(
+    bytes: Option<&[u8]>,
+    format: (i16, Form),
+) -> Result<Option<T>, Malformed> {
     bytes.map(|it| read_versioned(it, format)).transpose()
 }
 

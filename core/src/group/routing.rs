@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use super::classic::{join_error, sync_error};
 use crate::api::*;
 use crate::error_code::ErrorCode;
+use crate::ids::PartitionId;
+use crate::image::{Image, OFFSETS_TOPIC};
 
 /// The most results for one group that a request repeats. Kafka has no limit, but each result may take megabytes.
 const REPEATS_MAX: usize = 4;
@@ -16,6 +18,13 @@ pub fn partition_of(group_id: &str, partitions: u32) -> u32 {
         hash.wrapping_mul(31).wrapping_add(unit.into())
     });
     hash.checked_abs().unwrap_or(0).unsigned_abs() % partitions.max(1)
+}
+
+/// The partition of `__consumer_offsets` that holds this group.
+pub fn coordinator_of(image: &Image, group_id: &str) -> Option<PartitionId> {
+    let (topic, known) = image.named(OFFSETS_TOPIC)?;
+    let index = partition_of(group_id, known.partitions());
+    Some(PartitionId { topic, index })
 }
 
 /// Returns the group id of a request that concerns a single group.
@@ -29,6 +38,9 @@ pub fn group_of(request: &Request) -> Option<&str> {
         Request::OffsetCommit(it) => &it.group_id,
         Request::TxnOffsetCommit(it) => &it.group_id,
         Request::OffsetDelete(it) => &it.group_id,
+        Request::ShareGroupHeartbeat(it) => &it.group_id,
+        Request::AlterShareGroupOffsets(it) => &it.group_id,
+        Request::DeleteShareGroupOffsets(it) => &it.group_id,
         _ => return None,
     })
 }
@@ -87,6 +99,25 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
             |it| it,
             |groups| Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups, ..it }),
         ),
+        Request::ShareGroupDescribe(it) => split_groups(
+            it.groups,
+            partitions,
+            REPEATS_MAX,
+            |it| it,
+            |groups| Request::ShareGroupDescribe(ShareGroupDescribeRequest { groups, ..it }),
+        ),
+        Request::DescribeShareGroupOffsets(it) => split_groups(
+            it.groups,
+            partitions,
+            REPEATS_MAX,
+            |it| &it.group_id,
+            |groups| {
+                Request::DescribeShareGroupOffsets(DescribeShareGroupOffsetsRequest {
+                    groups,
+                    ..it
+                })
+            },
+        ),
         Request::DeleteGroups(it) => split_groups(
             it.groups,
             partitions,
@@ -112,7 +143,7 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
 
 /// Returns an equivalent filter of states or types that is small enough to be copied for every partition.
 fn bounded(filter: Vec<String>) -> Vec<String> {
-    const KNOWN: [&str; 8] = [
+    const KNOWN: [&str; 9] = [
         "Empty",
         "PreparingRebalance",
         "CompletingRebalance",
@@ -121,6 +152,7 @@ fn bounded(filter: Vec<String>) -> Vec<String> {
         "Reconciling",
         "classic",
         "consumer",
+        "share",
     ];
     let named = KNOWN
         .into_iter()
@@ -141,6 +173,12 @@ pub fn join(whole: &mut Response, part: Response) {
             whole.groups.extend(part.groups)
         }
         (Response::ConsumerGroupDescribe(whole), Response::ConsumerGroupDescribe(part)) => {
+            whole.groups.extend(part.groups)
+        }
+        (Response::ShareGroupDescribe(whole), Response::ShareGroupDescribe(part)) => {
+            whole.groups.extend(part.groups)
+        }
+        (Response::DescribeShareGroupOffsets(whole), Response::DescribeShareGroupOffsets(part)) => {
             whole.groups.extend(part.groups)
         }
         (Response::DeleteGroups(whole), Response::DeleteGroups(part)) => {

@@ -12,6 +12,7 @@ use super::pending::{OffsetKey, PendingOffset, PendingOffsets};
 use super::record::{
     Change, ClassicValue, EpochValue, MemberValue, OffsetValue, Record, TargetEpochValue,
 };
+use super::share::{ShareChange, ShareGroup, ShareRecord};
 use crate::codec::Wire;
 
 /// The bytes of memory charged for a key, apart from its strings. This exceeds the overhead of its record.
@@ -30,17 +31,18 @@ pub struct Groups {
     bytes: u64,
 }
 
-/// A group of either protocol, or a group that has only offsets.
+/// A consumer group of either protocol, a share group, or a group that has only offsets.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Group {
     pub(super) classic: Option<Arc<ClassicValue>>,
     pub(super) consumer: ConsumerGroup,
+    pub(super) share: ShareGroup,
     /// The committed offsets, by topic name and partition index.
     pub(super) offsets: BTreeMap<OffsetKey, OffsetValue>,
     pub(super) pending: PendingOffsets,
     /// The bytes of all keys and values. No batch that names each key once is larger.
     pub(super) bytes: u64,
-    /// The part of `bytes` that the offsets take, pending ones included.
+    /// The part of `bytes` that the offsets take, pending ones included, or the queues.
     pub(super) offset_bytes: u64,
 }
 
@@ -185,17 +187,34 @@ impl Groups {
 
     /// Sets the value of a record's key.
     pub(super) fn store(&mut self, record: &Record) {
-        let group = self.groups.entry(record.group.clone()).or_default();
-        let (name, sizes) = group.apply(&record.change);
-        let key = KEY_BYTES + (record.group.len() + name) as u64;
+        let is_offset = matches!(record.change, Change::Offset(..));
+        self.change(&record.group, is_offset, |it| it.apply(&record.change));
+    }
+
+    /// Applies a record of a share group.
+    pub fn apply_share(&mut self, record: &ShareRecord) {
+        let is_queue = matches!(record.change, ShareChange::Queue(..));
+        self.change(&record.group, is_queue, |it| it.share.apply(&record.change));
+    }
+
+    /// Changes one key of a group, and keeps the byte counts in step. See [`Group::apply`] for `apply`.
+    fn change(
+        &mut self,
+        id: &Arc<str>,
+        is_offset: bool,
+        apply: impl FnOnce(&mut Group) -> (usize, [Option<u64>; 2]),
+    ) {
+        let group = self.groups.entry(id.clone()).or_default();
+        let (name, sizes) = apply(group);
+        let key = KEY_BYTES + (id.len() + name) as u64;
         let [before, after] = sizes.map(|value| value.map_or(0, |bytes| key + bytes));
         group.bytes = group.bytes + after - before;
-        if matches!(record.change, Change::Offset(..)) {
+        if is_offset {
             group.offset_bytes = group.offset_bytes + after - before;
         }
         self.bytes = self.bytes + after - before;
         if group.bytes == 0 {
-            self.groups.remove(&record.group);
+            self.groups.remove(id);
         }
     }
 }

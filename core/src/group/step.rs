@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use super::deadlines::{Deadlines, GroupTimer, Schedule};
+use super::entry::Entry;
 use super::record::{Change, Record};
+use super::share::{ShareChange, ShareRecord};
 use crate::api::Response;
 use crate::config::Settings;
 use crate::contract::{RebalanceCause, ShardEvent};
@@ -21,7 +23,7 @@ pub struct Step<'a> {
     pub(super) deadlines: &'a mut Deadlines,
     pub(super) schedule: &'a mut Schedule,
     pub(super) draws: &'a mut Stream,
-    pub(super) records: &'a mut Vec<Record>,
+    pub(super) records: &'a mut Vec<Entry>,
     pub(super) replies: &'a mut Vec<(Ticket, Response)>,
     pub(super) events: &'a mut Vec<ShardEvent>,
     /// The first change of this decision that can start a rebalance, and its member.
@@ -56,7 +58,18 @@ impl<'a> Step<'a> {
 
     pub fn write(&mut self, change: Change) {
         let group = self.group.clone();
-        self.records.push(Record { group, change });
+        self.records.push(Entry::Plain(Record { group, change }));
+    }
+
+    pub fn write_share(&mut self, change: ShareChange) {
+        let group = self.group.clone();
+        self.records
+            .push(Entry::Share(ShareRecord { group, change }));
+    }
+
+    /// Returns a new version for a queue.
+    pub fn new_version(&mut self) -> u64 {
+        self.draws.number().max(1)
     }
 
     /// Names the cause for [`Step::report_rebalance`], unless this decision has one already.

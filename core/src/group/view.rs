@@ -8,9 +8,11 @@ use super::consumer::{check_heartbeat, Draft, Refusal, Subscribed};
 use super::deadlines::GroupTimer;
 use super::embedded::{self, Subscription, CONSUMER};
 use super::record::ClassicValue;
+use super::share::{self, Assignment, Members, ShareGroup};
 use super::state::{ConsumerGroup, Group};
 use super::step::Step;
 use crate::api::*;
+use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
 use crate::image::Image;
 use crate::ledger::Ticket;
@@ -20,12 +22,15 @@ use crate::ledger::Ticket;
 pub struct SoftState {
     pub(super) classic: Option<Box<ClassicGroup>>,
     pub(super) subscribed: Subscribed,
+    pub(super) share: Assignment,
 }
 
 impl SoftState {
     /// Estimates the bytes of memory that the soft state takes.
     pub fn memory(&self) -> u64 {
-        self.classic.as_ref().map_or(0, |it| it.memory()) + self.subscribed.memory()
+        self.classic.as_ref().map_or(0, |it| it.memory())
+            + self.subscribed.memory()
+            + self.share.memory()
     }
 
     /// Drops a classic group that is empty. Returns whether any soft state is left.
@@ -36,7 +41,7 @@ impl SoftState {
 
     /// Whether there is any soft state to keep.
     pub fn is_used(&self) -> bool {
-        self.classic.is_some() || self.subscribed.is_used()
+        self.classic.is_some() || self.subscribed.is_used() || self.share.is_used()
     }
 }
 
@@ -81,18 +86,80 @@ impl<'a> GroupView<'a> {
         self.hard?.as_consumer()
     }
 
+    pub fn share(&self) -> Option<&'a ShareGroup> {
+        self.hard.map(|it| &it.share).filter(|it| it.exists())
+    }
+
+    /// The share group of this id, which is empty if there is none.
+    pub fn share_or_new(&self) -> &'a ShareGroup {
+        static NEW: ShareGroup = ShareGroup::NEW;
+        self.share().unwrap_or(&NEW)
+    }
+
+    pub fn share_members(&mut self) -> Members<'_> {
+        Members {
+            group: self.share_or_new(),
+            assignment: &mut self.soft.share,
+        }
+    }
+
+    /// Checks that this id is a share group's, or may become one.
+    fn check_share(&self, step: &Step) -> Result<(), Refusal> {
+        if self.exists() && self.share().is_none() {
+            Err((ErrorCode::GroupIdNotFound, "a consumer group has this id"))
+        } else if !step.image().has_share_groups() {
+            Err((
+                ErrorCode::CoordinatorNotAvailable,
+                "the controller has not enabled share groups yet",
+            ))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Handles a request about one share group. Returns `None` for a request of another API.
+    pub fn handle_share(&mut self, step: &mut Step, request: &Request) -> Option<Response> {
+        let group = self.share_or_new();
+        let outcome = match request {
+            Request::ShareGroupHeartbeat(it) => share::check_heartbeat(it)
+                .and_then(|()| {
+                    if it.member_epoch == 0 {
+                        self.check_share(step)
+                    } else {
+                        Ok(())
+                    }
+                })
+                .and_then(|()| self.share_members().heartbeat(step, it))
+                .map(Response::ShareGroupHeartbeat),
+            Request::AlterShareGroupOffsets(_) | Request::DeleteShareGroupOffsets(_)
+                if step.group.is_empty() =>
+            {
+                Err((ErrorCode::InvalidGroupId, "the group id is empty"))
+            }
+            Request::AlterShareGroupOffsets(it) => {
+                self.check_share(step).and_then(|()| group.reset(step, it))
+            }
+            Request::DeleteShareGroupOffsets(it) => group.delete_queues(step, it),
+            _ => return None,
+        };
+        Some(outcome.unwrap_or_else(|(error, why)| request.refusal(error, why)))
+    }
+
     fn saved_classic(&self) -> Option<&'a Arc<ClassicValue>> {
         self.hard?.classic.as_ref()
     }
 
     pub fn has_members(&self) -> bool {
-        self.phase() != Phase::Empty || self.consumer().is_some_and(|it| !it.members.is_empty())
+        self.phase() != Phase::Empty
+            || self.consumer().is_some_and(|it| !it.members.is_empty())
+            || self.share_or_new().has_members()
     }
 
     /// Returns the protocol type, which is empty for a group that has only ever committed offsets.
     pub fn protocol_type(&self) -> &str {
         match (&self.soft.classic, self.saved_classic()) {
             _ if self.consumer().is_some() => CONSUMER,
+            _ if self.share().is_some() => "share",
             (Some(soft), _) => &soft.protocol_type,
             (None, saved) => saved.map_or("", |it| &it.protocol_type),
         }
@@ -129,6 +196,7 @@ impl<'a> GroupView<'a> {
         let before = std::mem::take(self.soft).classic;
         step.cancel_all();
         self.draft().load(step);
+        self.share_or_new().load(step);
         let saved = self.saved_classic();
         self.soft.classic = saved.map(|it| ClassicGroup::load(step, it).into());
         let parked = before.iter().flat_map(|it| it.parked());
@@ -154,6 +222,11 @@ impl<'a> GroupView<'a> {
 
     /// Handles a timer that is due.
     pub fn on_timer(&mut self, step: &mut Step, timer: GroupTimer) {
+        if let (Some(_), GroupTimer::Session(id)) = (self.share(), &timer) {
+            return self
+                .share_members()
+                .remove(step, id, RebalanceCause::SessionTimeout);
+        }
         match &mut self.soft.classic {
             Some(classic) => classic.on_timer(step, timer),
             None if self.hard.and_then(Group::as_consumer).is_some() => {
@@ -166,6 +239,9 @@ impl<'a> GroupView<'a> {
     /// Handles JoinGroup.
     pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
         check_join(step.settings(), request)?;
+        if self.share().is_some() {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
         if self.consumer().is_some() && self.has_members() {
             return self.as_consumer(step, |it, step| it.join(step, request));
         }
@@ -232,6 +308,9 @@ impl<'a> GroupView<'a> {
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<(), Refusal> {
         check_heartbeat(request)?;
+        if self.share().is_some() {
+            return Err((ErrorCode::GroupIdNotFound, "a share group has this id"));
+        }
         // Without a consumer group this yields UNKNOWN_MEMBER_ID. Kafka's GROUP_ID_NOT_FOUND is fatal to a Java client.
         if self.consumer().is_some() || request.member_epoch != 0 {
             return self.as_consumer(step, |it, step| it.heartbeat(step, request));

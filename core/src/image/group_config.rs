@@ -3,13 +3,14 @@
 use super::config_keys::{Key, Kind};
 use super::quote::Quote;
 use super::record::value_of;
+use super::share_config::ShareConfig;
 use super::state::Image;
 use crate::config::Settings;
 
 const SESSION: &str = "consumer.session.timeout.ms";
 const HEARTBEAT: &str = "consumer.heartbeat.interval.ms";
 
-/// All configs of a group. Their defaults are the broker's settings.
+/// The configs of a consumer group. Their defaults are the broker's settings.
 pub(crate) const GROUP_KEYS: [Key; 2] = [
     Key {
         name: HEARTBEAT,
@@ -51,7 +52,7 @@ impl GroupConfig {
         }
     }
 
-    /// Validates the complete set of configs of a group.
+    /// Validates the complete set of configs of a group, apart from the values of its share configs.
     pub(crate) fn validate(
         settings: &Settings,
         set: &std::collections::BTreeMap<&str, &str>,
@@ -66,6 +67,7 @@ impl GroupConfig {
                     settings.consumer_min_heartbeat_ms,
                     settings.consumer_max_heartbeat_ms,
                 ),
+                _ if ShareConfig::has(name) => continue,
                 _ => return Err(format!("{} is not a group config", Quote(name))),
             };
             let number = value.trim().parse();

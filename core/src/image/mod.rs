@@ -9,32 +9,37 @@ pub(crate) mod config_keys;
 pub(crate) mod data_loss;
 pub(crate) mod group_config;
 mod internal_topics;
+pub(crate) mod numeric_configs;
 pub(crate) mod quotas;
 pub(crate) mod quote;
 pub(crate) mod record;
 pub(crate) mod security;
 mod security_records;
+pub(crate) mod share_config;
 pub(crate) mod state;
 pub(crate) mod throttles;
-pub(crate) mod timeouts;
 pub(crate) mod topic_config;
 
 pub use config_keys::{broker_name_of, LISTED_CONFIGS};
 pub use group_config::GroupConfig;
 pub(crate) use internal_topics::is_internal;
 pub use internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+pub use numeric_configs::is_cluster_config;
 pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{
     decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
     DeletedEpochRecord, LevelRecord, MemberRecord, PartitionState, PartitionsRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
-    TransactionsRecord, UnregisterRecord, FEATURE, LEVEL, TRANSACTIONS_SINCE, TRANSACTION_FEATURE,
+    TransactionsRecord, UnregisterRecord, FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE,
+    TRANSACTIONS_SINCE, TRANSACTION_FEATURE,
 };
 pub use security::{AuthorizerMode, Security, AUTHORIZER_MODE, SUPER_USERS};
 pub use security_records::{
     AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SaltKeyRecord,
     SECURITY_SINCE,
 };
+pub use share_config::DeadLetterConfig;
+pub(crate) use share_config::ShareConfig;
 pub use state::{fold_name, Image, Topic};
 pub use throttles::ThrottleKeys;
 pub use topic_config::TopicConfig;

@@ -18,7 +18,9 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build supports. docs/upgrades.md describes each level.
-pub const LEVEL: i16 = 6;
+pub const LEVEL: i16 = 7;
+/// The level from which the cluster serves share groups.
+pub const SHARE_GROUPS_SINCE: i16 = 7;
 /// The level from which the cluster serves transactions.
 pub const TRANSACTIONS_SINCE: i16 = 5;
 /// The level from which the metadata remembers the leader epochs of deleted topics.
@@ -27,6 +29,11 @@ pub(crate) const DELETED_EPOCH_SINCE: i16 = 4;
 pub const FEATURE: &str = "seedlog.version";
 /// Kafka's feature for the protocol of transactions (KIP-890). It follows [`FEATURE`], and cannot be set.
 pub const TRANSACTION_FEATURE: &str = "transaction.version";
+/// Kafka's feature for share groups (KIP-932). It is 1 from [`SHARE_GROUPS_SINCE`] on.
+pub const SHARE_FEATURE: &str = "share.version";
+/// The name of a pseudo broker resource whose configs list the features that have left records in other logs. No
+/// request can name it.
+pub(crate) const USED_FEATURES: &str = "features";
 
 schema! {
     /// A broker has started.

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use super::balancing::{self, is_on};
 use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use super::record::{DeletedEpochRecord, TransactionsRecord, DELETED_EPOCH_SINCE};
+use super::numeric_configs::{NumericConfig, BROKER_SESSION};
+use super::record::{
+    value_of, DeletedEpochRecord, TransactionsRecord, DELETED_EPOCH_SINCE, SHARE_FEATURE,
+    USED_FEATURES,
+};
 use super::security::Security;
-use super::timeouts::{Timeout, BROKER_SESSION};
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
     PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
@@ -230,7 +233,7 @@ impl Image {
 
     /// `broker.session.timeout.ms`.
     pub(crate) fn broker_session_ms(&self) -> u64 {
-        BROKER_SESSION.millis(&self.cluster_configs)
+        BROKER_SESSION.value(&self.cluster_configs)
     }
 
     /// Whether the controller may move replicas by itself.
@@ -304,6 +307,11 @@ impl Image {
     pub fn transactions_topic(&self) -> Option<(Uuid, &Topic)> {
         let id = self.transactions.as_ref()?.topic;
         Some((id, self.topics.get(&id)?))
+    }
+
+    /// Whether `__consumer_offsets` may hold the records of share groups, which older builds cannot load.
+    pub(crate) fn has_share_groups(&self) -> bool {
+        value_of(self.broker_configs(USED_FEATURES), SHARE_FEATURE).is_some()
     }
 
     /// Whether coordinators keep their state in the topic of this name, or will once it exists.
@@ -531,7 +539,7 @@ impl Image {
             TopicConfig::is_default(it)
                 || super::throttles::is_rate(&it.key)
                 || balancing::is_of_cluster(&it.key)
-                || Timeout::named(&it.key).is_some()
+                || NumericConfig::named(&it.key).is_some()
         };
         if let Some(ConfigEntry { key, value }) =
             self.cluster_configs.iter().find(|it| !is_known(it))

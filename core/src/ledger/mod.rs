@@ -18,7 +18,7 @@ mod preview;
 mod rules;
 mod runtime;
 
-pub(crate) use clock::POLL_MS;
+pub(crate) use clock::{Clock, POLL_MS};
 pub(crate) use following::Following;
 pub use leading::Proposal;
 pub(crate) use preview::Preview;

@@ -157,6 +157,8 @@ pub enum TimeLookup {
 pub struct Prefix<'a> {
     pub(super) log: &'a Log,
     pub(super) end: i64,
+    /// A read takes no batch that begins at or after this offset, unless it is the first.
+    until: i64,
 }
 
 /// The batches of `entries` in `bytes`, up to the first that is incomplete or fails its CRC.
@@ -175,7 +177,11 @@ pub(super) fn intact_batches<'a>(
 impl Log {
     /// The prefix of the batches that end at or before `end`.
     pub fn below(&self, end: i64) -> Prefix<'_> {
-        Prefix { log: self, end }
+        Prefix {
+            log: self,
+            end,
+            until: i64::MAX,
+        }
     }
 
     /// The index page that covers this offset.
@@ -303,6 +309,11 @@ impl Prefix<'_> {
         self.end
     }
 
+    /// Makes reads end with the batch that holds the offset before `until`.
+    pub(crate) fn until(self, until: i64) -> Self {
+        Prefix { until, ..self }
+    }
+
     /// Plans a read of up to `max_bytes`, from the batch that holds `offset`. With `whole`, the first batch is returned
     /// even if it is larger (KIP-74).
     pub fn read(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<ReadPlan, ErrorCode> {
@@ -340,7 +351,7 @@ impl Prefix<'_> {
         let from = self.log.tail.count_up_to(offset);
         let end = self.end;
         let end = planted!(self.log, FetchAboveHighWatermark => i64::MAX, else end);
-        let mut takes = self.log.below(end).takes(max_bytes, whole);
+        let mut takes = Prefix { end, ..*self }.takes(max_bytes, whole);
         let batches = self.log.tail.range(from..).take_while(|it| takes(&it.row));
         let mut pieces = Vec::new();
         batches.for_each(|it| pieces.extend_from_slice(&it.pieces));
@@ -367,11 +378,12 @@ impl Prefix<'_> {
         max_bytes: usize,
         mut whole: bool,
     ) -> impl FnMut(&BatchEntry) -> bool {
-        let end = self.end;
+        let (end, until) = (self.end, self.until);
         let mut size = 0;
         move |entry| {
             size += entry.size as usize;
-            (std::mem::take(&mut whole) || size <= max_bytes) && entry.next <= end
+            (std::mem::take(&mut whole) || (size <= max_bytes && entry.base < until))
+                && entry.next <= end
         }
     }
 

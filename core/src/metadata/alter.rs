@@ -2,8 +2,8 @@
 //!
 //! Topics and groups have their own configs. Of the broker configs, only the defaults for topics can change, and only
 //! for all brokers, because the replicas of a partition must follow the same rules. Throttles can be set for one broker
-//! or for all. The configs of `image/balancing.rs` make the controller move replicas. Those of `image/timeouts.rs` are
-//! for all brokers.
+//! or for all. The configs of `image/balancing.rs` make the controller move replicas. Those of
+//! `image/numeric_configs.rs` are for all brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +19,13 @@ use crate::image::balancing::{self, BALANCING_SINCE, DECOMMISSIONING};
 use crate::image::config_keys::{sets_ignored, Key, Kind, IGNORED_SINCE};
 use crate::image::data_loss::{self, DATA_LOSS};
 use crate::image::group_config::GroupConfig;
+use crate::image::numeric_configs::NumericConfig;
 use crate::image::quote::Quote;
 use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
-use crate::image::timeouts::Timeout;
 use crate::image::topic_config::TopicConfig;
+use crate::image::{ShareConfig, SHARE_GROUPS_SINCE};
 use crate::principal::Principal;
 
 /// The configs that are set on a resource, by name.
@@ -73,8 +74,9 @@ pub(super) fn check_topic(
 /// Validates the configs that depend on the feature level: throttles, and others that older builds refuse.
 pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
     for (name, value) in set {
-        let (since, checked) = match Timeout::named(name) {
-            Some(timeout) => (Timeout::SINCE, timeout.check(value)),
+        let (since, checked) = match NumericConfig::named(name) {
+            Some(it) => (it.since, it.parse(name, value).map(drop)),
+            None if ShareConfig::has(name) => (SHARE_GROUPS_SINCE, Ok(())),
             None if balancing::is_balancing(name) => {
                 (BALANCING_SINCE, balancing::check(name, value))
             }
@@ -103,8 +105,9 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
 
 /// Validates the complete configs for all brokers.
 fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
-    let is_of_topics =
-        |name| !is_rate(name) && !balancing::is_of_cluster(name) && Timeout::named(name).is_none();
+    let is_of_topics = |name| {
+        !is_rate(name) && !balancing::is_of_cluster(name) && NumericConfig::named(name).is_none()
+    };
     let of_topics = set.iter().filter(|(name, _)| is_of_topics(name));
     let of_topics = of_topics.map(|(name, value)| {
         let why = match Key::of_broker(name) {
@@ -227,7 +230,9 @@ fn alter_one(
             )))
         }
         RESOURCE_BROKER => check_cluster(image, config, &set)?,
-        _ => GroupConfig::validate(&config.settings, &set).map_err(invalid_config)?,
+        _ => GroupConfig::validate(&config.settings, &set)
+            .and_then(|()| ShareConfig::validate(image, &set))
+            .map_err(invalid_config)?,
     }
     check_level(image, &set)?;
     let configs = match asked.resource_type {

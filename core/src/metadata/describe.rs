@@ -15,11 +15,12 @@ use crate::image::balancing;
 use crate::image::config_keys::{Key, Kind, KEYS};
 use crate::image::data_loss::DATA_LOSS;
 use crate::image::group_config::GROUP_KEYS;
+use crate::image::numeric_configs;
 use crate::image::quote::Quote;
 use crate::image::record::{value_of, ConfigEntry, TopicRecord};
+use crate::image::share_config::{SHARE_KEYS, SHARE_NUMBERS};
 use crate::image::state::Image;
 use crate::image::throttles::is_rate;
-use crate::image::timeouts::Timeout;
 use crate::image::topic_config::TopicConfig;
 use crate::image::{AUTHORIZER_MODE, SUPER_USERS};
 
@@ -115,11 +116,11 @@ fn of_authorizer(image: &Image) -> impl Iterator<Item = DescribedConfig> {
     })
 }
 
-fn of_timeouts(image: &Image) -> [DescribedConfig; 2] {
-    Timeout::ALL.map(|it| {
+fn of_numbers(image: &Image) -> impl Iterator<Item = DescribedConfig> + '_ {
+    numeric_configs::ALL.iter().map(|it| {
         let configs = image.cluster_configs();
         let source = value_of(configs, it.name).map_or(SOURCE_DEFAULT, |_| SOURCE_CLUSTER);
-        let value = (it.millis(configs).to_string(), source);
+        let value = (it.value(configs).to_string(), source);
         DescribedConfig {
             read_only: false,
             ..plain(it.name, Kind::Long, value, it.documentation)
@@ -414,7 +415,7 @@ fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Ve
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
     all.extend(of_place(config, listeners));
-    all.extend(of_authorizer(image).chain(of_timeouts(image)));
+    all.extend(of_authorizer(image).chain(of_numbers(image)));
     all.extend(of_moves(image, &config.node.0.to_string()));
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all
@@ -432,7 +433,44 @@ fn of_group(image: &Image, config: &Config, id: &str) -> Vec<DescribedConfig> {
         let of_broker = (key.on_broker, started.as_deref(), SOURCE_STATIC);
         key.described(key.name, [(key.name, own, SOURCE_GROUP), of_broker])
     });
-    each.collect()
+    let mut all = Vec::from_iter(each.chain(of_share_group(image, set.map_or(&[], |it| it))));
+    all.sort_by(|one, other| one.name.cmp(&other.name));
+    all
+}
+
+fn of_share_group<'a>(
+    image: &'a Image,
+    set: &'a [ConfigEntry],
+) -> impl Iterator<Item = DescribedConfig> + 'a {
+    let own = |name| (name, value_of(set, name), SOURCE_GROUP);
+    let numbers = SHARE_NUMBERS.iter().map(move |it| {
+        let key = Key {
+            name: it.name_in_group(),
+            kind: Kind::Int,
+            default: "",
+            on_broker: "",
+            documentation: it.documentation,
+        };
+        let for_all = (
+            it.name,
+            value_of(image.cluster_configs(), it.name),
+            SOURCE_CLUSTER,
+        );
+        let default = it.default.to_string();
+        key.described(
+            key.name,
+            [
+                own(key.name),
+                for_all,
+                (it.name, Some(&default), SOURCE_DEFAULT),
+            ],
+        )
+    });
+    numbers.chain(
+        SHARE_KEYS
+            .iter()
+            .map(move |key| key.described(key.name, [own(key.name)])),
+    )
 }
 
 /// Describes one resource. With `inherits`, a topic lists only the configs that override the cluster's defaults.
@@ -469,7 +507,7 @@ fn of_resource(
             .chain(decommissioning(image))
             .chain(
                 of_authorizer(image)
-                    .chain(of_timeouts(image))
+                    .chain(of_numbers(image))
                     .filter(|it| it.source == SOURCE_CLUSTER),
             )
             .collect()),

@@ -18,4 +18,6 @@ pub enum Finder {
     Scenario(&'static str),
     /// A seed of a cluster with transactions: `seedlog-sim cluster --planted`.
     TransactionSeeds,
+    /// A seed of a cluster with share groups: `seedlog-sim cluster --planted`.
+    QueueSeeds,
 }

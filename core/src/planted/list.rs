@@ -406,6 +406,17 @@ bugs! {
     AbortsOfDataBatchesOnly = 935, [TransactionSeeds, Test("a_fetch_lists_every_aborted_transaction_that_overlaps_it")], "A fetch lists only the aborted transactions that have a data batch in its response.";
     FormerCoordinatorServesStableOffsets = 936, [Test("a_former_coordinator_serves_no_stable_offset")], "A former coordinator answers an OffsetFetch that requires stable offsets.";
 
+    // Share groups.
+    AcceptConfirmedBeforeSave = 963, [QueueSeeds, Test("an_acknowledgement_is_confirmed_only_when_it_is_durable")], "A leader confirms an acknowledgement before the coordinator has stored it.";
+    SaveIgnoresVersion = 964, [QueueSeeds, Test("a_reset_reaches_a_queue_that_is_in_memory")], "The coordinator stores a queue without comparing its version (KAFKA-19456).";
+    CancelledFetchKeepsCount = 965, [QueueSeeds, Test("a_delivery_that_never_leaves_is_not_counted")], "A share fetch that ends before its save leaves the delivery counts raised.";
+    LoadedQueueTakesWholeBatch = 966, [QueueSeeds, Test("a_restart_keeps_counts_and_acknowledgements")], "After a load, a queue delivers a batch from its base offset (KAFKA-19954).";
+    CloseFreesOtherConnection = 967, [QueueSeeds, Test("a_close_frees_only_the_locks_of_its_connection")], "The close of a member's old connection frees the locks of its new one (KAFKA-19950).";
+    CompactedOffsetsStayOpen = 968, [QueueSeeds, Test("open_offsets_that_compaction_removes_are_done")], "Open offsets whose batch compaction has removed stay available (KAFKA-17351).";
+    AckBelowStartFinishesLater = 969, [QueueSeeds, Test("retention_does_not_wait_and_a_lock_outlives_it")], "An acknowledgement below the log start finishes later offsets too (KAFKA-19859).";
+    RedeliveryIgnoresLockLimit = 970, [QueueSeeds, Test("a_slow_record_takes_one_place")], "A redelivery opens offsets beyond share.partition.max.record.locks (KAFKA-19555).";
+    AbortedBatchesAcquired = 971, [QueueSeeds, Test("markers_and_aborted_records_are_done_without_delivery")], "A read_committed share group gets the records of aborted transactions.";
+
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";
     ProxyTellsFirstOffsets = 951, [Scenario("scenarios/cluster/http-producer.sim"), Test("merged_requests_learn_their_own_offsets")], "Each request of a merged batch is told the batch's first offsets.";

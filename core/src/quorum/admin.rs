@@ -7,10 +7,12 @@ use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::{is_balancing, BALANCING_SINCE};
-use crate::image::timeouts::Timeout;
+use crate::image::numeric_configs::NumericConfig;
+use crate::image::record::USED_FEATURES;
 use crate::image::{
-    LevelRecord, MemberRecord, Record, Security, UnregisterRecord, FEATURE, LEVEL,
-    TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, TRANSACTION_FEATURE,
+    ConfigEntry, ConfigsRecord, LevelRecord, MemberRecord, Record, Security, ShareConfig,
+    UnregisterRecord, FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE, TRANSACTIONS_SINCE,
+    TRANSACTIONS_TOPIC, TRANSACTION_FEATURE,
 };
 use crate::metadata::brokers;
 
@@ -125,15 +127,33 @@ fn only_update(request: &UpdateFeaturesRequest) -> Result<&FeatureUpdate, String
         all if all.iter().any(|it| it.feature == TRANSACTION_FEATURE) => Err(format!(
             "{TRANSACTION_FEATURE} cannot be set: it is 2 from {FEATURE} {TRANSACTIONS_SINCE} on, and clients of the older protocol are always served"
         )),
+        all if all.iter().any(|it| it.feature == SHARE_FEATURE) => Err(format!(
+            "{SHARE_FEATURE} cannot be set: it is 1 from {FEATURE} {SHARE_GROUPS_SINCE} on"
+        )),
         _ => Err(format!(
             "only {FEATURE} can be set, to a level from 1 to {LEVEL}"
         )),
     }
 }
 
+/// The record that must precede the first share group. It keeps the cluster from going below their level.
+fn share_groups_record() -> Record {
+    let used = ConfigEntry {
+        key: SHARE_FEATURE.into(),
+        value: "1".into(),
+    };
+    Record::Configs(ConfigsRecord::of_broker(USED_FEATURES, vec![used]))
+}
+
 fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) -> Outcome {
     let image = view.image;
     let refuse = |why| Err((ErrorCode::InvalidUpdateVersion, why));
+    let is_share = |it: &FeatureUpdate| (&it.feature[..], it.level) == (SHARE_FEATURE, 1);
+    if matches!(&request.updates[..], [it] if is_share(it)) && image.level() >= SHARE_GROUPS_SINCE {
+        return Ok(Vec::from_iter(
+            (!image.has_share_groups()).then(share_groups_record),
+        ));
+    }
     let update = match only_update(request) {
         Ok(update) => update,
         Err(why) => return refuse(why),
@@ -184,14 +204,19 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
 fn unsupported_feature(view: &View, level: i16, next_voters: &[NodeId]) -> Option<String> {
     let image = view.image;
     let configs = image.cluster_configs();
-    let timeout = configs.iter().find_map(|it| Timeout::named(&it.key));
+    let is_newer =
+        |it: &&ConfigEntry| NumericConfig::named(&it.key).is_some_and(|it| it.since > level);
+    let of_groups = image.group_configs().values().flatten();
+    let of_groups = of_groups.filter(|it| level < SHARE_GROUPS_SINCE && ShareConfig::has(&it.key));
+    let newer = configs.iter().filter(is_newer).chain(of_groups).next();
     let lost = match level {
         ..TRANSACTIONS_SINCE if image.transactions_topic().is_some() => Some(format!(
             "transactions, and this cluster has created {TRANSACTIONS_TOPIC} for them"
         )),
-        ..Timeout::SINCE if timeout.is_some() => {
-            timeout.map(|it| format!("{}: delete that config first", it.name))
+        ..SHARE_GROUPS_SINCE if image.has_share_groups() => {
+            Some("share groups, and this cluster has had one".into())
         }
+        _ if newer.is_some() => newer.map(|it| format!("{}: delete that config first", it.key)),
         1 => needs_level_2(view, next_voters).map(String::from),
         _ => None,
     };

@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 
 use crate::contract::peer::{Address, Registration, Status, VoterSet};
 use crate::ids::NodeId;
-use crate::image::timeouts::BROKER_SESSION;
+use crate::image::numeric_configs::BROKER_SESSION;
 use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -40,7 +40,7 @@ const FRESH_MS: u64 = 3 * STATUS_MS;
 /// How long a leader may be silent, and how long an election may take.
 const ELECTION_MS: u64 = 1_000;
 /// The shortest broker session. Leases and the quorum's own checks use this time, whatever the cluster's config says.
-pub const SESSION_MS: u64 = BROKER_SESSION.min_ms;
+pub const SESSION_MS: u64 = *BROKER_SESSION.range.start();
 /// Voters become candidates this far apart, in the order of their ids. It is long enough for a vote to become durable.
 const STAGGER_MS: u64 = 60;
 

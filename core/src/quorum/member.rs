@@ -251,6 +251,7 @@ impl Member {
             | PeerMessage::CopyWanted(_)
             | PeerMessage::Copied(_)
             | PeerMessage::HighWatermarksWanted(_)
+            | PeerMessage::Queues(_)
             | PeerMessage::HighWatermarks(_)
             | PeerMessage::Proxied(_)
             | PeerMessage::ProxiedResponse(_)

@@ -18,4 +18,5 @@ mod member;
 mod view;
 mod voters;
 
+pub(crate) use election::SESSION_MS;
 pub(crate) use member::Member;

@@ -23,7 +23,7 @@ use crate::contract::PartitionResult;
 use crate::dense::{DenseMap, PartitionSet};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartId, PartitionId};
-use crate::image::timeouts::REPLICA_LAG;
+use crate::image::numeric_configs::REPLICA_LAG;
 use crate::image::PartitionState;
 use crate::partition::Replica;
 use crate::storage::Storage;
@@ -196,7 +196,7 @@ impl InSync {
     fn has_lag_passed(&self, turn: &Turn, since: u64) -> bool {
         self.sweeps > since
             && (self.sweeps - since - 1) * SWEEP_MS
-                >= REPLICA_LAG.millis(turn.image.cluster_configs())
+                >= REPLICA_LAG.value(turn.image.cluster_configs())
     }
 
     /// Removes the partition's `Watch` from the table, or creates one.

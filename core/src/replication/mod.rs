@@ -138,6 +138,7 @@ impl Replication {
             | PeerMessage::Response(_)
             | PeerMessage::AlterIsr(_)
             | PeerMessage::HighWatermarksWanted(_)
+            | PeerMessage::Queues(_)
             | PeerMessage::HighWatermarks(_)
             | PeerMessage::Enlist(_)
             | PeerMessage::Enlisted(_)

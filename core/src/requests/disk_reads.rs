@@ -23,6 +23,8 @@ pub enum Limit {
 pub struct FetchRead {
     pub at: PartId,
     pub offset: i64,
+    /// See [`super::pending::PendingRequest::until`].
+    pub until: i64,
     pub limit: usize,
     /// Return the first batch even if it exceeds `limit`.
     pub whole: bool,

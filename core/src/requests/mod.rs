@@ -35,8 +35,8 @@ use query::lookups::{Lookups, SearchJob};
 
 use crate::batch::{ABORTING_MARKER_LEN, NAMED_MAX};
 use crate::contract::{
-    InternalRequest, PartitionRequest, PartitionResult, SessionRequest, ShardMessage, ShardParts,
-    ShardRequest, ShardResponse,
+    Internal, InternalRequest, PartitionRequest, PartitionResult, SessionRequest, ShardMessage,
+    ShardParts, ShardRequest, ShardResponse,
 };
 use crate::dense::DenseMap;
 use crate::error_code::ErrorCode;
@@ -101,6 +101,7 @@ impl Requests {
             parts: Vec::new(),
             isolation,
             budget: max_bytes,
+            until: i64::MAX,
             served: false,
             interest,
             is_shed: false,
@@ -113,6 +114,22 @@ impl Requests {
         let parts = parts.into_iter();
         let parts = parts.map(|(slot, id, what)| (PartId { request, slot }, id, what));
         self.queue.push(conn, parts);
+    }
+
+    /// Queues a fetch that does not park, and that ends with the batch that holds the offset before `until`.
+    pub fn begin_until(&mut self, caller: Caller, conn: ConnId, request: ShardParts, until: i64) {
+        let (number, isolation) = (self.next, Isolation::of(&request));
+        self.begin(
+            caller,
+            conn,
+            request.parts,
+            request.max_bytes,
+            None,
+            isolation,
+        );
+        if let Some(pending) = self.pending.get_mut(&number) {
+            pending.until = until;
+        }
     }
 
     /// The isolation level of a part's request.
@@ -204,10 +221,9 @@ impl Requests {
         for awaiting_metadata in &mut self.awaiting_metadata {
             if let ShardRequest::Partitions { interest, .. }
             | ShardRequest::ReadCommitted { interest, .. }
-            | ShardRequest::Internal(InternalRequest(SessionRequest::Fetch(ShardParts {
-                interest,
-                ..
-            }))) = &mut awaiting_metadata.request
+            | ShardRequest::Internal(InternalRequest(Internal::Session(
+                SessionRequest::Fetch(ShardParts { interest, .. }),
+            ))) = &mut awaiting_metadata.request
             {
                 interest.take_if(|_| awaiting_metadata.caller == caller);
             }

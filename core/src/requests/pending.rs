@@ -22,6 +22,8 @@ pub struct PendingRequest {
     pub isolation: Isolation,
     /// Bytes a fetch may still take.
     pub budget: usize,
+    /// A fetch ends with the batch that holds the offset before this one.
+    pub until: i64,
     /// A partition has returned records, so the others return only batches that fit.
     pub served: bool,
     /// A waiting fetch is woken once so many bytes are available.

@@ -51,11 +51,11 @@ impl Batch {
     }
 }
 
-/// Who waits for a transaction coordinator's decision.
+/// Who waits for a coordinator's decision.
 #[derive(Clone, Copy, Debug)]
 pub enum Requester {
     Client(Caller),
-    /// The leader of some partitions, for a grant.
+    /// The leader of some partitions, for a grant or for the saves of its queues.
     Leader(Address),
     /// The sender of the markers for the Prepare record at this position.
     Markers(CoordinatorPosition),

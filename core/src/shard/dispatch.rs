@@ -1,7 +1,7 @@
 //! Routes inputs, messages from other shards and storage events to the component that handles them.
 
 use super::{turn, Shard};
-use crate::contract::{Effects, HaltCause, Input, Origin, ShardEvent, ShardMessage};
+use crate::contract::{Effects, HaltCause, Input, Origin, ShardEvent, ShardMessage, ShardResponse};
 use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, OpOwner, PartId, ShardId};
 use crate::image::{AuthorizerMode, Record, OFFSETS_TOPIC};
@@ -10,6 +10,7 @@ use crate::metadata::{overridden_settings, METADATA};
 use crate::partition::{Replica, Watermark};
 use crate::quorum::lease;
 use crate::requests::{send_group_event, Lookup};
+use crate::share::FIRST_READ_TOKEN;
 use crate::storage::{Released, Storage};
 use crate::time::Now;
 use crate::turn::Turn;
@@ -76,6 +77,7 @@ impl Shard {
             },
             Input::Shutdown => {
                 self.stopping.request();
+                self.queues.stop(turn);
                 self.storage.stop();
                 self.replication.stop();
                 let member = self.metadata.member.iter_mut();
@@ -112,6 +114,8 @@ impl Shard {
                 self.transaction_event(now, id, event, out);
             } else if let Some(message) = self.mailbox.pop_front() {
                 self.receive_message(now, self.config.shard, message, out);
+            } else if self.queues.has_work() {
+                self.queues.run(turn!(self, now, out), &self.storage);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
                 let replica = self.storage.replica(lookup.id);
                 let listed = replica.map_or(0, |it| it.log().cached_batch_count());
@@ -187,6 +191,16 @@ impl Shard {
         }
     }
 
+    /// Passes a shard's response to the component that has sent the request.
+    fn responded(&mut self, now: Now, token: u64, response: ShardResponse, out: &mut Effects) {
+        let turn = turn!(self, now, out);
+        if token >= FIRST_READ_TOKEN {
+            self.queues.read_done(turn, token, response)
+        } else {
+            self.gateway.shard_responded(turn, token, response)
+        }
+    }
+
     fn receive_message(
         &mut self,
         now: Now,
@@ -205,13 +219,12 @@ impl Shard {
                 metadata,
                 ask,
             } => self.receive_request(now, caller(token), conn, metadata, ask, out),
-            ShardMessage::Answer { token, answer } => {
-                self.gateway.shard_responded(turn, token, answer)
-            }
+            ShardMessage::Answer { token, answer } => self.responded(now, token, answer, out),
             ShardMessage::Parked { token } => self.gateway.parked_at_group(turn, token),
             ShardMessage::Wake { token } => self.gateway.woken(turn, token),
             ShardMessage::Cancel { token } => {
                 self.requests.cancelled(caller(token));
+                self.queues.cancel(turn, caller(token));
                 self.shed(now, caller(token), true, out);
             }
             ShardMessage::Hurry { token } => self.shed(now, caller(token), false, out),
@@ -278,6 +291,7 @@ impl Shard {
                     self.transactions.follow(turn, id, self.storage.replica(id));
                 }
                 self.participants.follow(turn, id, watermark);
+                self.queues.partition_changed(id);
                 self.requests.visible(turn, id, watermark, moved)
             }
             Released::Start {
@@ -295,6 +309,7 @@ impl Shard {
                 self.groups.follow(turn, id, None);
                 self.transactions.follow(turn, id, None);
                 self.participants.follow(turn, id, Watermark::NONE);
+                self.queues.partition_changed(id);
                 self.requests.gone(turn, id)
             }
         }

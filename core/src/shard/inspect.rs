@@ -1,7 +1,7 @@
 //! Read-only views of a shard for drivers, metrics and the simulator's checkers.
 
 use super::Shard;
-use crate::contract::{Effects, JournalReport, QuorumReport, ReadBudget};
+use crate::contract::{Effects, JournalReport, QueueReport, QuorumReport, ReadBudget};
 use crate::group::Groups;
 use crate::ids::{ConnId, NodeId, PartitionId};
 use crate::image::Image;
@@ -76,6 +76,11 @@ impl Shard {
         self.storage.journal_report()
     }
 
+    /// What the queues of share groups hold, and what they have done.
+    pub fn queues(&self) -> QueueReport {
+        self.queues.report()
+    }
+
     /// Whether the shard cannot write its segments for lack of space.
     pub fn is_out_of_space(&self) -> bool {
         self.storage.is_out_of_space()
@@ -136,6 +141,7 @@ impl Shard {
             self.storage.check();
             self.check_clients();
             self.requests.fetch_sessions().check(&self.storage);
+            self.queues.check();
         }
     }
 
@@ -192,6 +198,7 @@ impl Shard {
                 "requests about transactions",
                 self.transactions.unfinished(),
             ),
+            ("requests about queues", self.queues.unfinished()),
             ("prepared transactions", self.marker_sender.unfinished()),
             ("markers and grants", self.participants.unfinished()),
             (

@@ -13,6 +13,7 @@ mod inspect;
 mod metadata;
 mod participants;
 mod peers;
+mod queues;
 mod requests;
 mod settle;
 #[cfg(all(test, feature = "work", feature = "planted"))]
@@ -34,12 +35,13 @@ use crate::config::{ClientListener, Config};
 use crate::contract::{Effects, HaltCause, ShardMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
-use crate::ids::{Caller, OpOwner, Uuid};
+use crate::ids::{OpOwner, Uuid};
 use crate::image::Image;
 use crate::ledger::Ledgers;
 use crate::replication::Replication;
 use crate::requests::{Requester, Requests, Unverified};
 use crate::seed::{Key, Seed};
+use crate::share::Queues;
 use crate::storage::Storage;
 use crate::time::{Instant, Now};
 use crate::transaction::{MarkerSender, Participants, TransactionCoordinator};
@@ -57,7 +59,7 @@ pub struct Shard {
     requests: Requests,
     storage: Storage,
     stopping: Stopping,
-    groups: Ledgers<GroupCoordinator, Caller>,
+    groups: Ledgers<GroupCoordinator, Requester>,
     /// The id of `__consumer_offsets`, if there is that topic.
     offsets_topic: Option<Uuid>,
     transactions: Ledgers<TransactionCoordinator, Requester>,
@@ -65,6 +67,7 @@ pub struct Shard {
     transactions_topic: Option<Uuid>,
     marker_sender: MarkerSender,
     participants: Participants<Unverified>,
+    queues: Queues,
     replication: Replication,
     lease: Instant,
     metadata: MetadataShard,
@@ -118,6 +121,7 @@ impl Shard {
             transactions_topic: None,
             marker_sender: MarkerSender::default(),
             participants: Participants::new(),
+            queues: Queues::new(seed.stream_of_queues(), now.mono),
             stopping: Stopping::default(),
             replication: Replication::default(),
             lease: Instant(0),

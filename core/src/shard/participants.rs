@@ -11,7 +11,7 @@ use crate::error_code::ErrorCode;
 use crate::group::Command;
 use crate::ids::{Caller, PartitionId, ProducerIdAndEpoch};
 use crate::partition::Watermark;
-use crate::requests::{send_coordinator_response, unverified_error, Batch, Unverified};
+use crate::requests::{send_coordinator_response, unverified_error, Batch, Requester, Unverified};
 use crate::time::Now;
 use crate::transaction::{Opening, Released, Write};
 
@@ -44,7 +44,9 @@ impl Shard {
         out: &mut Effects,
     ) {
         let Request::TxnOffsetCommit(commit) = &*request else {
-            return self.groups.submit(id, Command::Client(request), caller);
+            return self
+                .groups
+                .submit(id, Command::Client(request), Requester::Client(caller));
         };
         match Unverified::Offsets(caller, id, request.clone()).of_commit(commit) {
             Ok(write) => self.verify(now, write, out),
@@ -65,7 +67,8 @@ impl Shard {
         match admitted {
             Some(Unverified::Batch(batch)) => self.start_batch(now, batch, out),
             Some(Unverified::Offsets(caller, id, request)) => {
-                self.groups.submit(id, Command::Client(request), caller)
+                self.groups
+                    .submit(id, Command::Client(request), Requester::Client(caller))
             }
             None => {}
         }

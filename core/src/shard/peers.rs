@@ -3,17 +3,21 @@
 use super::{turn, Shard};
 use crate::contract::peer::{Datagram, PeerMessage};
 use crate::contract::Effects;
+use crate::datagrams::is_for_this_shard;
 use crate::requests::Requester;
 use crate::time::Now;
-use crate::transaction::{coordinator_of, is_for_this_shard, Command};
+use crate::transaction::{coordinator_of, Command};
 
 impl Shard {
     /// Passes a datagram to the component that handles it.
     pub(super) fn receive_datagram(&mut self, now: Now, datagram: Datagram, out: &mut Effects) {
-        // A shard that stops ignores the datagrams of transactions, and their senders repeat them.
+        // A shard that stops ignores the datagrams of transactions and queues, and their senders repeat them.
         let serves = self.is_ready() && !self.stopping.is_requested();
         let turn = turn!(self, now, out);
-        if datagram.is_of_transactions() && !(serves && is_for_this_shard(turn, &datagram)) {
+        let is_of_queues = matches!(datagram.message, PeerMessage::Queues(_));
+        if (datagram.is_of_transactions() || is_of_queues)
+            && !(serves && is_for_this_shard(turn, &datagram))
+        {
             return;
         }
         match datagram.message {
@@ -39,6 +43,7 @@ impl Shard {
                     self.marker_sender.marked(turn, marker);
                 }
             }
+            PeerMessage::Queues(it) => self.receive_of_queues(now, datagram.from, it.0, out),
             PeerMessage::Pull(_)
             | PeerMessage::Pulled(_)
             | PeerMessage::CopyWanted(_)

@@ -4,7 +4,7 @@ use super::{turn, Shard};
 use crate::api::{Request, Response};
 use crate::batch::is_transactional;
 use crate::contract::{
-    Effects, InternalRequest, PartitionRequest, SessionRequest, ShardParts, ShardRequest,
+    Effects, Internal, InternalRequest, PartitionRequest, SessionRequest, ShardParts, ShardRequest,
     ShardResponse,
 };
 use crate::error_code::ErrorCode;
@@ -82,25 +82,34 @@ impl Shard {
                     .receive(turn, &self.storage, caller, conn, parts, Vec::new());
             }
             ShardRequest::Internal(InternalRequest(request)) => {
-                self.receive_of_session(now, caller, conn, request, out)
+                self.receive_internal(now, caller, conn, request, out)
             }
         }
     }
 
-    fn receive_of_session(
+    fn receive_internal(
         &mut self,
         now: Now,
         caller: Caller,
         conn: ConnId,
-        request: SessionRequest,
+        request: Internal,
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
         let storage = &self.storage;
         let sessions = self.requests.fetch_sessions_mut();
         match request {
-            SessionRequest::Forget(ids) => sessions.forget((caller.shard, conn), &ids),
-            SessionRequest::Fetch(mut parts) => {
+            Internal::Queues(holder, request) => {
+                self.queues.receive(turn, storage, caller, holder, request)
+            }
+            Internal::Acquired(bytes) => self.gateway.share_acquired(caller.token, bytes),
+            Internal::ReadUntil(parts, until) => {
+                self.requests.begin_until(caller, conn, parts, until)
+            }
+            Internal::Session(SessionRequest::Forget(ids)) => {
+                sessions.forget((caller.shard, conn), &ids)
+            }
+            Internal::Session(SessionRequest::Fetch(mut parts)) => {
                 let skipped = sessions.add_changed(turn, storage, caller, conn, &mut parts);
                 if skipped.has_follower {
                     self.replication.consumer_fetched(now.mono);

@@ -38,6 +38,7 @@ impl Shard {
             return self.storage.advance_reboot(turn!(self, now, out));
         }
         self.step_transactions(now, out);
+        self.step_queues(now, out);
         self.step_cluster(now, out);
         self.resume_blocked(now, out);
         self.run_pending(now, 0, out);
@@ -92,6 +93,7 @@ impl Shard {
             self.deadline(&self.groups),
             self.deadline(&self.transactions),
             self.next_datagram_at(),
+            self.queues.next_deadline(),
             member.and_then(|it| it.next_deadline()),
             self.replication.next_deadline(),
         ];

@@ -3,12 +3,13 @@
 use super::{turn, Shard};
 use crate::contract::peer::{CoordinatorPosition, PeerMessage};
 use crate::contract::{Effects, ShardEvent, ShardMessage, ShardResponse};
+use crate::datagrams;
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId};
 use crate::ledger::Event;
 use crate::requests::{send_coordinator_response, Requester};
 use crate::time::{Instant, Now};
-use crate::transaction::{self, Record, Reply, TransactionCoordinator};
+use crate::transaction::{Record, Reply, TransactionCoordinator};
 
 impl Shard {
     /// Sends this turn's requests for grants, markers and confirmations, and runs what follows from them on this shard.
@@ -77,7 +78,7 @@ impl Shard {
             (Requester::Leader(leader), Ok(Reply::Enlisted(mut response))) => {
                 let epoch = self.storage.replica(id).map_or(-1, |it| it.leader_epoch());
                 (response.position.index, response.position.epoch) = (id.index, epoch);
-                transaction::send(turn, leader, PeerMessage::Enlisted(response))
+                datagrams::send(turn, leader, PeerMessage::Enlisted(response))
             }
             // The leader asks again.
             (Requester::Leader(_), _) => {}

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::network::{coordinator_at, leader_of, leads, send_markers, Backoff};
+use super::network::{coordinator_at, leads, send_markers};
 use super::record::TransactionValue;
 use super::requests::Command;
 use crate::contract::peer::{Address, CoordinatorPosition, PartitionMarker, PeerMessage};
+use crate::datagrams::{leader_of, Backoff};
 use crate::ids::PartitionId;
 use crate::time::Instant;
 use crate::timers::Timers;

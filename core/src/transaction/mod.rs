@@ -25,7 +25,7 @@ mod verifier;
 
 pub(crate) use coordinator::{Reply, TransactionCoordinator};
 pub(crate) use marker_sender::MarkerSender;
-pub(crate) use network::{coordinator_of, is_for_this_shard, send};
+pub(crate) use network::coordinator_of;
 pub(crate) use participants::{check_abort, Opening, Participants};
 pub use record::{Record, TransactionState, TransactionTopic, TransactionValue};
 pub(crate) use requests::{id_of, Command};

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use super::network::{self, is_current, leader_of, leads, Backoff, PARTITIONS_PER_DATAGRAM};
+use super::network::{self, is_current, leads};
 use crate::contract::peer::{
     Address, CoordinatorPosition, Enlist, EnlistPartition, Enlisted, PartitionMarker, PeerMessage,
 };
 use crate::contract::{ShardEvent, TransactionEvent, TransactionRef};
+use crate::datagrams::{self, leader_of, Backoff, PARTITIONS_PER_DATAGRAM};
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, ProducerIdAndEpoch};
 use crate::partition::Replica;
@@ -220,7 +221,7 @@ impl<T> Verifier<T> {
                     partitions: partitions.to_vec(),
                 };
                 self.next_token += 1;
-                network::send(turn, to, PeerMessage::Enlist(request));
+                datagrams::send(turn, to, PeerMessage::Enlist(request));
             }
         }
         released

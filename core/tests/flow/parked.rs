@@ -33,6 +33,42 @@ fn fetches_that_wait_keep_no_room_from_other_requests_and_answer_early_beyond_th
     }
 }
 
+/// An early response would restart the rebalance.
+#[test]
+fn fetches_evict_a_waiting_join_only_if_joins_hold_half_of_the_pool() {
+    for (join_bytes, is_evicted) in [(100, false), (LIMITS.parked_bytes / 2 + 1, true)] {
+        let mut world = World::start(1);
+        world.topic("a", 1);
+        world.ask(0, find_coordinator());
+        world.pass(1_000);
+        let join = |instance: &str| {
+            Request::JoinGroup(JoinGroupRequest {
+                group_id: "group".into(),
+                session_timeout_ms: 30_000,
+                rebalance_timeout_ms: 60_000,
+                group_instance_id: Some(instance.into()),
+                protocol_type: "any".into(),
+                protocols: vec![Protocol::default()],
+                ..Default::default()
+            })
+        };
+        world.queue(0, join("first"), 100);
+        world.run();
+        world.pass(4_000);
+        // The second member waits until the first has joined again.
+        let waiting = world.queue(1, join("second"), join_bytes);
+        world.run();
+        assert_eq!(world.shards[0].pools().parked.held(), join_bytes);
+        for conn in 2..102 {
+            let request = Request::Fetch(fetch("a", &[0], 1_000, i32::MAX));
+            world.queue(conn, request, 4 << 10);
+            world.run();
+        }
+        assert!(world.shards[0].pools().parked.held() < LIMITS.parked_bytes);
+        assert_eq!(world.take_response(waiting).is_some(), is_evicted);
+    }
+}
+
 #[test]
 fn one_fetch_that_waits_may_hold_more_than_all_may() {
     let mut world = World::start(1);

@@ -265,7 +265,17 @@ fn a_client_without_rights_is_refused_by_every_api_or_learns_nothing() {
             | Request::SyncGroup(_)
             | Request::Heartbeat(_)
             | Request::LeaveGroup(_)
-            | Request::ConsumerGroupHeartbeat(_) => {}
+            | Request::ConsumerGroupHeartbeat(_)
+            | Request::ShareGroupHeartbeat(_)
+            | Request::AlterShareGroupOffsets(_)
+            | Request::DeleteShareGroupOffsets(_) => {}
+            Request::ShareFetch(it) => (it.group_id, it.member_id) = (group().pop(), group().pop()),
+            Request::ShareAcknowledge(it) => {
+                (it.group_id, it.member_id) = (group().pop(), group().pop());
+                it.session_epoch = 1;
+            }
+            Request::ShareGroupDescribe(it) => it.groups = group(),
+            Request::DescribeShareGroupOffsets(it) => it.groups.push(Default::default()),
             Request::FindCoordinator(it) => it.keys = group(),
             Request::DescribeGroups(it) => it.groups = group(),
             Request::ConsumerGroupDescribe(it) => it.groups = group(),
@@ -297,6 +307,27 @@ fn a_client_without_rights_is_refused_by_every_api_or_learns_nothing() {
     assert!(format!("{:?}", broker.call(conn, list.clone())).contains("\"g\""));
     broker.admin(revoke("*"));
     assert!(!format!("{:?}", broker.call(conn, list)).contains("\"g\""));
+}
+
+#[test]
+fn a_refused_share_fetch_keeps_no_session() {
+    let mut broker = with_group(Broker::enforcing(|_| {}));
+    let conn = broker.as_user("a");
+    let errors = [0, 1].map(|session_epoch| {
+        let request = seedlog_core::message!(ShareFetchRequest {
+            group_id: Some("h".into()),
+            member_id: Some("m".into()),
+            session_epoch
+        });
+        broker.error(conn, Request::ShareFetch(request))
+    });
+    assert_eq!(
+        errors,
+        [
+            GroupAuthorizationFailed,
+            seedlog_core::error_code::ErrorCode::ShareSessionNotFound
+        ]
+    );
 }
 
 #[test]

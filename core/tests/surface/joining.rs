@@ -71,6 +71,28 @@ fn the_ids_of_groups_that_are_only_in_memory_count_until_those_are_gone() {
 }
 
 #[test]
+fn unused_member_ids_keep_no_member_out() {
+    let broker = &mut coordinator(&[]);
+    let mut request = JoinGroupRequest {
+        takes_member_id: true,
+        ..join_of("g", 1)
+    };
+    // A member id begins with its client's id, and a group may have 256 KiB.
+    request.client.id = "c".repeat(200);
+    let mut last = String::new();
+    for _ in 0..2_000 {
+        let response = ask!(broker, JoinGroup, request.clone());
+        assert_eq!(response.error, ErrorCode::MemberIdRequired);
+        last = response.member_id;
+    }
+    request.member_id = last;
+    let call = broker.send(1, Request::JoinGroup(request));
+    broker.pass(61_000);
+    let joined = broker.take_response(call);
+    assert!(matches!(joined, Some(Response::JoinGroup(it)) if it.error == ErrorCode::None));
+}
+
+#[test]
 fn a_classic_group_whose_records_would_not_fit_becomes_no_consumer_group() {
     // A member's three records take 90 KB, and a group may have 256 KiB.
     let group = "g".repeat(30_000);

@@ -1,10 +1,7 @@
 //! Reads the records that a Fetch has returned for one partition.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
-use seedlog_core::api::{AbortedTransaction, PartitionFetched};
+use seedlog_core::api::{AbortFilter, PartitionFetched};
 use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEADER_LEN};
 use seedlog_core::codec::Malformed;
 
@@ -13,29 +10,6 @@ use crate::records::{self, Borrowed};
 /// The timestamp of all records of a batch with LogAppendTime. The records themselves still hold the producer's.
 pub fn append_time(header: &BatchHeader) -> Option<i64> {
     (header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(header.max_timestamp)
-}
-
-/// The aborted transactions of one partition in one response. The broker sends their batches too.
-struct Aborted {
-    /// The transactions that begin after the batches so far, the next one last.
-    ahead: Vec<AbortedTransaction>,
-    /// The producer ids of the transactions that have begun, and whose marker is yet to come.
-    open: BTreeSet<i64>,
-}
-
-impl Aborted {
-    /// Takes the next batch. Returns whether it is a marker, or belongs to an aborted transaction.
-    fn hides(&mut self, header: &BatchHeader) -> bool {
-        let has_begun = |it: &mut AbortedTransaction| it.first_offset < header.next_offset();
-        while let Some(begun) = self.ahead.pop_if(has_begun) {
-            self.open.insert(begun.producer_id);
-        }
-        if header.is_control() {
-            self.open.remove(&header.producer_id);
-            return true;
-        }
-        header.is_transactional() && self.open.contains(&header.producer_id)
-    }
 }
 
 /// The bounds on the memory that one batch may take.
@@ -70,11 +44,7 @@ pub fn read_partition(
     limits: ReadLimits,
     mut deliver: impl FnMut(Borrowed, &Bytes) -> bool,
 ) -> Result<(), ReadError> {
-    let mut aborted = Aborted {
-        ahead: fetched.aborted.clone().unwrap_or_default(),
-        open: BTreeSet::new(),
-    };
-    aborted.ahead.sort_by_key(|it| Reverse(it.first_offset));
+    let mut aborted = AbortFilter::new(fetched);
     let malformed = |Malformed(why)| ReadError::Malformed(why);
     for (header, batch) in batches(fetched).map_err(malformed)? {
         if !aborted.hides(&header) && header.record_count > 0 {

@@ -15,15 +15,22 @@ const OTHER_DEFAULTS: [(&str, &str, &str); 2] = [
     ("error_message", "\"\"", "None"),
 ];
 
-/// The fields of Kafka 4.3 that the other codec, which is generated from 4.1, lacks.
-const NEWER_FIELDS: [&str; 2] = ["is_cordoned", "transaction_version"];
+/// The fields of Kafka 4.3 that the other codec, which is generated from 4.1, lacks. Each has its first version.
+const NEWER_FIELDS: [(&str, i16); 6] = [
+    ("acquisition_lock_timeout_ms", 2),
+    ("is_cordoned", 5),
+    ("is_renew_ack", 2),
+    ("lag", 1),
+    ("share_acquire_mode", 2),
+    ("transaction_version", 2),
+];
 
 /// Whether the other codec can have this field.
 fn is_theirs(field: &Field) -> bool {
     match field.source {
         Source::Version => false,
         Source::Tag(tag) => tag < OWN_TAG,
-        Source::InLine => !NEWER_FIELDS.contains(&field.name),
+        Source::InLine => !NEWER_FIELDS.contains(&(field.name, field.versions.0)),
     }
 }
 

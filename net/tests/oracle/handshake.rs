@@ -61,8 +61,8 @@ fn the_table_is_advertised_by_rising_keys_and_beside_it_only_the_version_of_grou
 }
 
 #[test]
-fn the_version_of_transactions_is_told_from_feature_level_5_on() {
-    let told = |level, version| {
+fn the_versions_of_transactions_and_share_groups_are_told_from_their_feature_levels_on() {
+    let told = |name: &str, level, version| {
         let mut server = server();
         let mut image = Image::default();
         let mut body = BytesMut::new();
@@ -80,19 +80,21 @@ fn the_version_of_transactions_is_told_from_feature_level_5_on() {
         let supported = answer
             .supported_features
             .iter()
-            .find(|it| &*it.name == "transaction.version");
+            .find(|it| &*it.name == name);
         let finalized = answer
             .finalized_features
             .iter()
-            .find(|it| &*it.name == "transaction.version");
+            .find(|it| &*it.name == name);
         (
             supported.map(|it| (it.min_version, it.max_version)),
             finalized.map(|it| it.max_version_level),
         )
     };
-    assert_eq!(told(4, 4), (None, None));
-    assert_eq!(told(5, 4), (Some((0, 2)), Some(2)));
-    assert_eq!(told(5, 3), (None, Some(2)));
+    for (name, level, max) in [("transaction.version", 5, 2), ("share.version", 7, 1)] {
+        assert_eq!(told(name, level - 1, 4), (None, None));
+        assert_eq!(told(name, level, 4), (Some((0, max)), Some(max)));
+        assert_eq!(told(name, level, 3), (None, Some(max)));
+    }
 }
 
 #[test]
@@ -128,68 +130,77 @@ fn clients_with_names_unfit_for_metrics_are_refused() {
 }
 
 /// The other tests take their versions from the API table, so they would not notice a version removed from it.
+const SERVED_ONCE: &[(ApiKey, i16, i16)] = &[
+    (ApiKey::Produce, 0, 13),
+    (ApiKey::Fetch, 4, 18),
+    (ApiKey::ListOffsets, 1, 11),
+    (ApiKey::Metadata, 0, 13),
+    (ApiKey::FindCoordinator, 0, 6),
+    (ApiKey::SaslHandshake, 0, 1),
+    (ApiKey::ApiVersions, 0, 4),
+    (ApiKey::CreateTopics, 2, 7),
+    (ApiKey::DeleteTopics, 1, 6),
+    (ApiKey::DeleteRecords, 0, 2),
+    (ApiKey::InitProducerId, 0, 5),
+    (ApiKey::OffsetForLeaderEpoch, 2, 4),
+    (ApiKey::SaslAuthenticate, 0, 2),
+    (ApiKey::CreatePartitions, 0, 3),
+    (ApiKey::OffsetCommit, 2, 10),
+    (ApiKey::OffsetFetch, 1, 10),
+    (ApiKey::JoinGroup, 0, 9),
+    (ApiKey::Heartbeat, 0, 4),
+    (ApiKey::LeaveGroup, 0, 5),
+    (ApiKey::SyncGroup, 0, 5),
+    (ApiKey::DescribeGroups, 0, 6),
+    (ApiKey::ListGroups, 0, 5),
+    (ApiKey::DescribeAcls, 1, 3),
+    (ApiKey::CreateAcls, 1, 3),
+    (ApiKey::DeleteAcls, 1, 3),
+    (ApiKey::AlterClientQuotas, 0, 1),
+    (ApiKey::AlterUserScramCredentials, 0, 0),
+    (ApiKey::DescribeConfigs, 1, 4),
+    (ApiKey::AlterConfigs, 0, 2),
+    (ApiKey::AlterReplicaLogDirs, 1, 2),
+    (ApiKey::DescribeLogDirs, 1, 5),
+    (ApiKey::DeleteGroups, 0, 2),
+    (ApiKey::IncrementalAlterConfigs, 0, 1),
+    (ApiKey::OffsetDelete, 0, 0),
+    (ApiKey::DescribeClientQuotas, 0, 1),
+    (ApiKey::DescribeUserScramCredentials, 0, 0),
+    (ApiKey::DescribeCluster, 0, 2),
+    (ApiKey::DescribeProducers, 0, 0),
+    (ApiKey::ConsumerGroupHeartbeat, 0, 1),
+    (ApiKey::ConsumerGroupDescribe, 0, 1),
+    (ApiKey::ListConfigResources, 0, 1),
+    (ApiKey::DescribeTopicPartitions, 0, 0),
+    (ApiKey::ElectLeaders, 0, 2),
+    (ApiKey::AlterPartitionReassignments, 0, 1),
+    (ApiKey::ListPartitionReassignments, 0, 0),
+    (ApiKey::DescribeQuorum, 0, 2),
+    (ApiKey::UpdateFeatures, 0, 2),
+    (ApiKey::UnregisterBroker, 0, 0),
+    (ApiKey::AddRaftVoter, 0, 0),
+    (ApiKey::RemoveRaftVoter, 0, 0),
+    (ApiKey::AddPartitionsToTxn, 0, 3),
+    (ApiKey::AddOffsetsToTxn, 0, 4),
+    (ApiKey::EndTxn, 0, 5),
+    (ApiKey::WriteTxnMarkers, 1, 2),
+    (ApiKey::TxnOffsetCommit, 0, 5),
+    (ApiKey::DescribeTransactions, 0, 0),
+    (ApiKey::ListTransactions, 0, 2),
+    (ApiKey::ShareGroupHeartbeat, 1, 1),
+    (ApiKey::ShareGroupDescribe, 1, 1),
+    (ApiKey::ShareFetch, 1, 2),
+    (ApiKey::ShareAcknowledge, 1, 2),
+    (ApiKey::DescribeShareGroupOffsets, 0, 1),
+    (ApiKey::AlterShareGroupOffsets, 0, 0),
+    (ApiKey::DeleteShareGroupOffsets, 0, 0),
+];
+
 #[test]
 fn a_version_that_was_served_once_is_still_served() {
     let told = ask(0, &named("oracle", "1")).api_keys;
-    for (key, min, max) in [
-        (ApiKey::Produce, 0, 13),
-        (ApiKey::Fetch, 4, 18),
-        (ApiKey::ListOffsets, 1, 11),
-        (ApiKey::Metadata, 0, 13),
-        (ApiKey::FindCoordinator, 0, 6),
-        (ApiKey::SaslHandshake, 0, 1),
-        (ApiKey::ApiVersions, 0, 4),
-        (ApiKey::CreateTopics, 2, 7),
-        (ApiKey::DeleteTopics, 1, 6),
-        (ApiKey::DeleteRecords, 0, 2),
-        (ApiKey::InitProducerId, 0, 5),
-        (ApiKey::OffsetForLeaderEpoch, 2, 4),
-        (ApiKey::SaslAuthenticate, 0, 2),
-        (ApiKey::CreatePartitions, 0, 3),
-        (ApiKey::OffsetCommit, 2, 10),
-        (ApiKey::OffsetFetch, 1, 10),
-        (ApiKey::JoinGroup, 0, 9),
-        (ApiKey::Heartbeat, 0, 4),
-        (ApiKey::LeaveGroup, 0, 5),
-        (ApiKey::SyncGroup, 0, 5),
-        (ApiKey::DescribeGroups, 0, 6),
-        (ApiKey::ListGroups, 0, 5),
-        (ApiKey::DescribeAcls, 1, 3),
-        (ApiKey::CreateAcls, 1, 3),
-        (ApiKey::DeleteAcls, 1, 3),
-        (ApiKey::AlterClientQuotas, 0, 1),
-        (ApiKey::AlterUserScramCredentials, 0, 0),
-        (ApiKey::DescribeConfigs, 1, 4),
-        (ApiKey::AlterConfigs, 0, 2),
-        (ApiKey::AlterReplicaLogDirs, 1, 2),
-        (ApiKey::DescribeLogDirs, 1, 5),
-        (ApiKey::DeleteGroups, 0, 2),
-        (ApiKey::IncrementalAlterConfigs, 0, 1),
-        (ApiKey::OffsetDelete, 0, 0),
-        (ApiKey::DescribeClientQuotas, 0, 1),
-        (ApiKey::DescribeUserScramCredentials, 0, 0),
-        (ApiKey::DescribeCluster, 0, 2),
-        (ApiKey::DescribeProducers, 0, 0),
-        (ApiKey::ConsumerGroupHeartbeat, 0, 1),
-        (ApiKey::ConsumerGroupDescribe, 0, 1),
-        (ApiKey::ListConfigResources, 0, 1),
-        (ApiKey::DescribeTopicPartitions, 0, 0),
-        (ApiKey::ElectLeaders, 0, 2),
-        (ApiKey::AlterPartitionReassignments, 0, 1),
-        (ApiKey::ListPartitionReassignments, 0, 0),
-        (ApiKey::DescribeQuorum, 0, 2),
-        (ApiKey::UpdateFeatures, 0, 2),
-        (ApiKey::UnregisterBroker, 0, 0),
-        (ApiKey::AddRaftVoter, 0, 0),
-        (ApiKey::RemoveRaftVoter, 0, 0),
-        (ApiKey::AddPartitionsToTxn, 0, 3),
-        (ApiKey::AddOffsetsToTxn, 0, 4),
-        (ApiKey::EndTxn, 0, 5),
-        (ApiKey::WriteTxnMarkers, 1, 2),
-        (ApiKey::TxnOffsetCommit, 0, 5),
-        (ApiKey::DescribeTransactions, 0, 0),
-        (ApiKey::ListTransactions, 0, 2),
-    ] {
+    for &(key, min, max) in SERVED_ONCE {
         let api = told.iter().find(|it| it.api_key == key as i16);
         let covers = api.is_some_and(|it| it.min_version <= min && max <= it.max_version);
         assert!(covers, "{key:?}: {api:?}");

@@ -34,7 +34,7 @@ fn server() -> server::Connection {
 
 /// The messages and versions that the crate, which is generated from Kafka 4.1, cannot read. Each has an older version
 /// with the same fields, if one exists. `newer.rs` tests the others with literal bytes.
-const NEWER: [(&str, i16, Option<i16>); 8] = [
+const NEWER: [(&str, i16, Option<i16>); 14] = [
     ("ListOffsetsRequest", 11, Some(10)),
     ("ListOffsetsResponse", 11, Some(10)),
     ("DescribeLogDirsRequest", 5, Some(4)),
@@ -43,6 +43,12 @@ const NEWER: [(&str, i16, Option<i16>); 8] = [
     ("OffsetFetchRequest", 10, None),
     ("WriteTxnMarkersRequest", 2, None),
     ("WriteTxnMarkersResponse", 2, Some(1)),
+    ("ShareFetchRequest", 2, None),
+    ("ShareFetchResponse", 2, Some(1)),
+    ("ShareAcknowledgeRequest", 2, None),
+    ("ShareAcknowledgeResponse", 2, None),
+    ("DescribeShareGroupOffsetsRequest", 1, Some(0)),
+    ("DescribeShareGroupOffsetsResponse", 1, None),
 ];
 
 /// Returns the version in which the crate can read this version of the message `M`.

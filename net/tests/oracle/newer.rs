@@ -70,3 +70,28 @@ fn a_marker_ends_with_its_transaction_version() {
         ("t", &vec![4])
     );
 }
+
+#[test]
+fn a_share_fetch_has_its_acquire_mode_before_the_flag_that_renews() {
+    let numbers = [1, 2, 3, 4, 5, 6].map(i32::to_be_bytes).concat();
+    let it: ShareFetchRequest = both_ways(2, &[b"\x02g\x02m", &numbers, b"\x01\0\x01\x01\0"]);
+    assert_eq!((it.session_epoch, it.max_records, it.batch_size), (1, 5, 6));
+    assert_eq!((it.acquire_mode, it.is_renew_ack), (1, false));
+}
+
+#[test]
+fn a_renewal_is_flagged_and_its_response_has_the_lock_timeout() {
+    let it: ShareAcknowledgeRequest = both_ways(2, &[b"\x02g\x02m\0\0\0\x03\x01\x01\0"]);
+    assert_eq!((it.session_epoch, it.is_renew_ack), (3, true));
+    let it: ShareAcknowledgeResponse = both_ways(2, &[&[0; 7], b"\0\0\0\x09\x01\x01\0"]);
+    assert_eq!(it.lock_timeout_ms, 9);
+}
+
+#[test]
+fn the_lag_of_a_queue_follows_its_leader_epoch() {
+    let part = b"\x02\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0";
+    let it: DescribeShareGroupOffsetsResponse =
+        both_ways(1, &[b"\0\0\0\0\x02\x02g\x02\x02t", ID, part, &[0; 6]]);
+    let part = &it.groups[0].topics[0].partitions[0];
+    assert_eq!((part.index, part.start_offset, part.lag), (1, 2, 4));
+}

@@ -316,6 +316,9 @@ pub fn check_response(response: &Response, subject: &str) -> Result<(), ClientEr
         Response::DeleteAcls(it) => of_each!(it.results),
         Response::AlterUserScramCredentials(it) => of_each!(it.results),
         Response::AlterClientQuotas(it) => of_each!(it.entries),
+        Response::AlterShareGroupOffsets(it) => of_each!([it]),
+        Response::ShareGroupHeartbeat(it) => of_each!([it]),
+        Response::ShareAcknowledge(it) => of_each!([it]),
         _ => Ok(()),
     }?;
     check_code(first_error(response), subject, None)

@@ -1,6 +1,6 @@
-//! The requests about consumer groups: list, describe, fetch and commit offsets, and look up end offsets for the lag.
+//! The requests about groups: list, describe, fetch and commit offsets, and look up end offsets for the lag.
 //!
-//! Groups of the classic and the consumer protocol are returned in one common form.
+//! Share groups, and groups of the classic and the consumer protocol, are returned in one common form.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,19 +10,19 @@ use seedlog_core::group::embedded;
 use seedlog_net::consumer::{self, all_offsets_request, Offsets, TopicPartition};
 
 use crate::error::{check_code, with_retries, ClientError};
-use crate::response;
 use crate::routing::Client;
 use crate::topics::{check_topic_id, describe_topic, offsets, LATEST};
+use crate::{queues, response};
 
 /// From this many records on, the log and `cluster health` mention the lag of a group.
 pub const LARGE_LAG: i64 = 10_000;
 
-/// A group of either protocol.
+/// A group of any protocol.
 #[derive(Debug)]
 pub struct Described {
     /// The group id.
     pub id: String,
-    /// `classic` or `consumer`.
+    /// `classic`, `consumer` or `share`.
     pub protocol: &'static str,
     /// Such as Stable.
     pub state: String,
@@ -67,6 +67,27 @@ impl From<DescribedConsumerGroup> for Described {
         Described {
             id: group.group_id,
             protocol: "consumer",
+            state: group.state,
+            members: members.collect(),
+        }
+    }
+}
+
+impl From<DescribedShareGroup> for Described {
+    fn from(group: DescribedShareGroup) -> Described {
+        let members = group.members.into_iter().map(|member| Participant {
+            is_behind: member.member_epoch != group.group_epoch,
+            id: member.member_id,
+            client: member.client_id,
+            host: member.client_host,
+            owned: (member.assignment.topics.into_iter())
+                .flat_map(|it| partitions(it.topic_name, it.partitions))
+                .collect(),
+            why: String::new(),
+        });
+        Described {
+            id: group.group_id,
+            protocol: queues::SHARE,
             state: group.state,
             members: members.collect(),
         }
@@ -118,25 +139,60 @@ pub fn describe(
 ) -> Result<Vec<Described>, ClientError> {
     with_retries(|| {
         let mut found = consumer_groups(client, ids, why)?;
-        let others = ids.iter().filter(|id| found.iter().all(|it| it.id != **id));
-        let groups: Vec<String> = others.cloned().collect();
-        if groups.is_empty() {
-            return Ok(found);
-        }
-        let request = Request::DescribeGroups(DescribeGroupsRequest {
-            groups,
-            why,
-            ..DescribeGroupsRequest::default()
-        });
-        for group in response!(DescribeGroups, client.call_with_reconnect(&request)?).groups {
-            if group.error != ErrorCode::GroupIdNotFound {
-                let what = format!("group {}", group.group_id);
-                check_code(group.error, &what, group.error_message.as_deref())?;
-                found.extend((group.state != "Dead").then(|| group.into()));
+        for describe in [classic_groups, share_groups] {
+            let others = ids.iter().filter(|id| found.iter().all(|it| it.id != **id));
+            let others = Vec::from_iter(others.cloned());
+            if !others.is_empty() {
+                found.extend(describe(client, others, why)?);
             }
         }
         Ok(found)
     })
+}
+
+fn classic_groups(
+    client: &mut Client,
+    groups: Vec<String>,
+    why: bool,
+) -> Result<Vec<Described>, ClientError> {
+    let request = Request::DescribeGroups(DescribeGroupsRequest {
+        groups,
+        why,
+        ..DescribeGroupsRequest::default()
+    });
+    let mut found = Vec::new();
+    for group in response!(DescribeGroups, client.call_with_reconnect(&request)?).groups {
+        if group.error != ErrorCode::GroupIdNotFound {
+            let what = format!("group {}", group.group_id);
+            check_code(group.error, &what, group.error_message.as_deref())?;
+            found.extend((group.state != "Dead").then(|| group.into()));
+        }
+    }
+    Ok(found)
+}
+
+fn share_groups(
+    client: &mut Client,
+    ids: Vec<String>,
+    _: bool,
+) -> Result<Vec<Described>, ClientError> {
+    let request = queues::describe_request(ids);
+    if !client.is_served(&request) {
+        return Ok(Vec::new());
+    }
+    let groups = response!(ShareGroupDescribe, client.call_with_reconnect(&request)?).groups;
+    let each = groups
+        .into_iter()
+        .filter(|it| !queues::is_of_other_type(it.error))
+        .map(|it| {
+            check_code(
+                it.error,
+                &format!("group {}", it.group_id),
+                it.error_message.as_deref(),
+            )?;
+            Ok(it.into())
+        });
+    each.collect()
 }
 
 fn consumer_groups(

@@ -4,7 +4,7 @@
 //!
 //! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it.
 //! `security.rs` says how connections encrypt and log in. `producer.rs` drives the sans-IO producer. `topics.rs`,
-//! `records.rs`, `groups.rs`, `transactions.rs`, `cluster.rs` and `access.rs` wrap the requests that commands need.
+//! `records.rs`, `groups.rs`, `queues.rs`, `transactions.rs`, `cluster.rs` and `access.rs` wrap the requests of commands.
 //! Errors are typed (`error.rs`), and carry no exit codes and no advice: the command line adds those. The console has
 //! its own transport, and shares the functions that build a request or read a response. It also shares
 //! `filter/`, `position.rs` and `trouble.rs`, so that both take the same expressions and use the same words.
@@ -22,6 +22,7 @@ pub mod outage;
 pub mod partitioner;
 pub mod position;
 pub mod producer;
+pub mod queues;
 pub mod reassign;
 pub mod records;
 pub mod routing;

@@ -84,6 +84,9 @@ fn has_error(response: &Response) -> bool {
         Response::OffsetCommit(it) => of_partitions!(it),
         Response::AddPartitionsToTxn(it) => of_partitions!(it),
         Response::ConsumerGroupHeartbeat(it) => it.error != ErrorCode::None,
+        Response::ShareGroupHeartbeat(it) => it.error != ErrorCode::None,
+        Response::ShareFetch(it) => of_partitions!(it),
+        Response::ShareAcknowledge(it) => of_partitions!(it),
         // Other requests are rare, so each one looks the coordinator up again.
         _ => true,
     }
@@ -251,6 +254,10 @@ impl Client {
             | Request::ConsumerGroupDescribe(_)
             | Request::DescribeGroups(_)
             | Request::DeleteGroups(_)
+            | Request::ShareGroupHeartbeat(_)
+            | Request::ShareGroupDescribe(_)
+            | Request::DescribeShareGroupOffsets(_)
+            | Request::AlterShareGroupOffsets(_)
             | Request::InitProducerId(InitProducerIdRequest {
                 transactional_id: Some(_),
                 ..
@@ -299,7 +306,8 @@ impl Client {
         self.call_with_reconnect(&request).map(drop)
     }
 
-    fn leader(&mut self, topic: &str, index: i32) -> Result<NodeId, ClientError> {
+    /// The leader of this partition, as far as the client knows.
+    pub fn leader(&mut self, topic: &str, index: i32) -> Result<NodeId, ClientError> {
         if !self.leaders.contains_key(topic) {
             self.refresh_metadata(Some(topic))?;
         }

@@ -178,15 +178,16 @@ pub fn alter_configs(
     alter_resources(client, resources.collect())
 }
 
-/// Changes the configs of one node.
-pub fn alter_node_configs(
+/// Changes the configs of one node or group.
+pub fn alter_resource(
     client: &mut Client,
-    node: NodeId,
+    resource_type: i8,
+    name: &str,
     configs: Vec<ConfigChange>,
 ) -> Result<(), ClientError> {
     let resource = ConfigChanges {
-        resource_type: RESOURCE_BROKER,
-        resource_name: node.0.to_string(),
+        resource_type,
+        resource_name: name.into(),
         configs,
     };
     alter_resources(client, vec![resource])
@@ -201,6 +202,7 @@ fn alter_resources(client: &mut Client, resources: Vec<ConfigChanges>) -> Result
     results.iter().try_for_each(|it| {
         let what = match it.resource_type {
             RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
+            RESOURCE_GROUP => &format!("group {}", it.resource_name),
             _ if it.resource_name.is_empty() => "all brokers",
             _ => &format!("node {}", it.resource_name),
         };
@@ -285,6 +287,7 @@ pub fn delete_records_requests(
 pub fn config_source(config: &DescribedConfig) -> &'static str {
     match config.source {
         SOURCE_TOPIC => "topic",
+        SOURCE_GROUP => "group",
         SOURCE_CLUSTER => "cluster",
         SOURCE_BROKER | SOURCE_STATIC => "broker",
         SOURCE_DEFAULT => "default",

@@ -1,6 +1,7 @@
 //! The messages that other threads send to a shard's thread: disk and CPU completions, messages from other shards and
 //! brokers, new connections, and queries from inside the process.
 
+use std::collections::BTreeMap;
 use std::sync::mpsc::Sender;
 
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::peer::{Datagram, Proxied};
 use seedlog_core::contract::{Input, Origin};
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::AuthorizerMode;
+use seedlog_core::image::{AuthorizerMode, DeadLetterConfig};
 use seedlog_core::principal::Principal;
 use seedlog_core::sasl::Mechanism;
 use tokio::sync::{oneshot, OwnedSemaphorePermit};
@@ -84,4 +85,6 @@ pub enum Query {
     HighWatermarks(Vec<Partition>, Sender<(Partition, i64)>),
     /// The shard's state and counters. A shard that does not serve drops the sender.
     Report(SeriesLimits, oneshot::Sender<ShardReport>),
+    /// The share groups that name a dead letter topic. A shard without metadata drops the sender.
+    DeadLetterConfigs(oneshot::Sender<BTreeMap<String, DeadLetterConfig>>),
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 use std::time::Duration;
 
-use seedlog_core::api::{Request, Response, TopicMetadata};
+use seedlog_core::api::{FetchResponse, Request, Response, ShareFetchResponse, TopicMetadata};
 use seedlog_core::contract::peer::Proxied;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
@@ -253,9 +253,12 @@ impl Brokers {
             Response::Produce(it) if it.throttle_time_ms > 0 => {
                 (QuotaKind::Produce, it.throttle_time_ms)
             }
-            Response::Fetch(it) if it.throttle_time_ms > 0 => {
-                (QuotaKind::Fetch, it.throttle_time_ms)
-            }
+            Response::Fetch(FetchResponse {
+                throttle_time_ms, ..
+            })
+            | Response::ShareFetch(ShareFetchResponse {
+                throttle_time_ms, ..
+            }) if *throttle_time_ms > 0 => (QuotaKind::Fetch, *throttle_time_ms),
             _ => return,
         };
         let (mut all, now) = (self.pauses.borrow_mut(), Instant::now());

@@ -76,6 +76,7 @@ impl ApiError {
             OutOfOrderSequenceNumber
             | InvalidProducerEpoch
             | InvalidTxnState
+            | InvalidRecordState
             | UnknownMemberId
             | FencedMemberEpoch
             | StaleMemberEpoch

@@ -25,6 +25,7 @@ pub mod metrics;
 mod page;
 mod path;
 mod produce;
+pub mod queues;
 mod reader;
 mod records;
 mod reply;

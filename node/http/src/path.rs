@@ -41,6 +41,12 @@ pub enum Route<'a> {
     },
     Group(&'a str),
     Instance(InstancePath<'a>),
+    Receive {
+        group: &'a str,
+        topic: &'a str,
+    },
+    /// Acknowledges records of this share group.
+    Acknowledge(&'a str),
 }
 
 /// A resource of `admin/`. A text is a topic's name.
@@ -162,6 +168,8 @@ impl<'a> Route<'a> {
                 ["records"] => Route::PartitionRecords(PartitionPath { topic, index }),
                 _ => return None,
             },
+            ["queues", group, "topics", topic, "receive"] => Route::Receive { group, topic },
+            ["queues", group, "acknowledge"] => Route::Acknowledge(group),
             ["consumers", group] => Route::Group(group),
             ["consumers", group, "instances", name, ref rest @ ..] => {
                 let resource = match rest {
@@ -189,6 +197,7 @@ impl<'a> Route<'a> {
         match self {
             Route::Root | Route::Topic(_) | Route::Partition(_) => GET_POST,
             Route::Producers | Route::RecordsV3 { .. } | Route::Group(_) | Route::Search(_) => POST,
+            Route::Receive { .. } | Route::Acknowledge(_) => POST,
             Route::ConsoleToken => &["POST", "DELETE"],
             Route::Admin { resource, .. } => resource.methods(),
             Route::Instance(it) => match it.resource {

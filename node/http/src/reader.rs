@@ -34,7 +34,7 @@ use super::workers;
 pub const RECHECK: Duration = Duration::from_secs(1);
 /// The longest wait at a leader. A reader notices a lost response no later.
 const WAIT_MAX: Duration = Duration::from_secs(15);
-const READ_LIMITS: ReadLimits = ReadLimits {
+pub const READ_LIMITS: ReadLimits = ReadLimits {
     decompress: |attributes, records| plain(attributes, records, 8 << 20).ok(),
     // Headers grow many times over in JSON.
     headers_max: 10_000,
@@ -164,14 +164,17 @@ pub fn read_records(
 ) -> Result<(), ApiError> {
     let read =
         consumer::read_partition(fetched, position, READ_LIMITS, |record, _| deliver(record));
-    read.map_err(|error| {
-        let why = match error {
-            ReadError::Malformed(why) => why,
-            ReadError::Decompression { .. } => "it expands to more than 8 MiB; use a Kafka client",
-        };
-        let message = format!("{partition}: cannot read the batch at offset {position}: {why}");
-        ApiError::new(ApiError::PERMANENT, message)
-    })
+    read.map_err(|error| unreadable(partition, *position, error))
+}
+
+/// The error for a batch that cannot be decoded.
+pub fn unreadable(partition: &TopicPartition, offset: i64, error: ReadError) -> ApiError {
+    let why = match error {
+        ReadError::Malformed(why) => why,
+        ReadError::Decompression { .. } => "it expands to more than 8 MiB; use a Kafka client",
+    };
+    let message = format!("{partition}: cannot read the batch at offset {offset}: {why}");
+    ApiError::new(ApiError::PERMANENT, message)
 }
 
 impl Reader {

@@ -30,6 +30,7 @@ use super::login::{self, Logins, Session};
 use super::memory::Charge;
 use super::path::{PartitionPath, Route};
 use super::produce::{self, Producer};
+use super::queues::{self, Memberships};
 use super::reply::{self, Reply};
 use super::{admin, guard, records, search, tail, topics};
 
@@ -59,6 +60,7 @@ pub struct Router {
     logins: Rc<Logins>,
     producer: Producer,
     consumers: Consumers,
+    memberships: Memberships,
     console: Console,
 }
 
@@ -137,6 +139,7 @@ impl Router {
             logins: Rc::new(Logins::new(brokers.clone(), &seed[8..])),
             producer: Producer::start(brokers.clone()),
             consumers: Consumers::default(),
+            memberships: Memberships::default(),
             console: Console::default(),
             brokers,
         }
@@ -339,6 +342,10 @@ impl Router {
             }
             Route::Group(group) => Box::pin(self.consumers.create(call, group)).await,
             Route::Instance(it) => Box::pin(self.consumers.route(call, it)).await,
+            Route::Receive { group, topic } => {
+                Box::pin(queues::receive(&self.memberships, &call, group, topic)).await
+            }
+            Route::Acknowledge(group) => Box::pin(queues::acknowledge(call, group)).await,
             Route::ConsoleApi(rest) => Box::pin(self.console.route(&call, rest)).await,
             Route::Brokers => Box::pin(topics::brokers(&call)).await,
             Route::Producers => Box::pin(produce::new_producer(&call)).await,

@@ -18,6 +18,7 @@ use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{Effects, Halt, Input, Origin, ShardEvent};
 use seedlog_core::ids::{ConnId, NodeId, PartitionId, RequestId, ShardId};
+use seedlog_core::image::DeadLetterConfig;
 use seedlog_core::principal::Identity;
 use seedlog_core::secret::Secret;
 use seedlog_core::shard::Shard;
@@ -362,6 +363,11 @@ impl ShardLoop {
             Query::HighWatermarks(partitions, responses) => out.peers.extend(
                 self.queries
                     .request_high_watermarks(&self.shard, partitions, responses),
+            ),
+            Query::DeadLetterConfigs(writer) => drop(
+                self.shard
+                    .image()
+                    .map(|it| writer.send(DeadLetterConfig::all(it))),
             ),
             Query::Report(limits, scrape) => {
                 // The scrape may have timed out while the shard stalled.

@@ -28,6 +28,7 @@ mod mistakes;
 mod operate;
 mod ports;
 mod process;
+mod queues;
 mod recover;
 mod refusals;
 mod repair;

@@ -8,8 +8,8 @@ use crate::repository::{assert_none, code, node_crates, root, samples, sources, 
 
 /// The top modules of core, from the bottom up. A module may import only those before it.
 const CORE: &str = "planted ids dense principal time timers seed error_code disk codec secret sasl batch work api limits pools \
-    config image authorizer balance format contract log turn partition ledger metadata group transaction access storage replication \
-    broker quorum requests gateway shard decoders search legacy";
+    config image authorizer balance format contract log turn partition ledger metadata datagrams group transaction access storage \
+    replication broker quorum requests share gateway shard decoders search legacy";
 
 /// Finds imports of a module that is not lower in `order`, and modules that `order` lacks.
 fn upward_imports(package: &str, order: &str, files: &[File]) -> Vec<String> {

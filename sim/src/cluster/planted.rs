@@ -32,6 +32,7 @@ pub fn all() -> Vec<Options> {
     found_by(Finder::ClusterSeeds, false)
         .chain(found_by(Finder::ClusterClients, true))
         .chain(found_by(Finder::TransactionSeeds, false))
+        .chain(found_by(Finder::QueueSeeds, false))
         .collect()
 }
 
@@ -40,7 +41,14 @@ pub fn seeds(bug: u16) -> Vec<u64> {
     let known = Bug::ALL.iter().find(|it| it.number() == bug);
     let finders = known.map_or(&[][..], |it| it.finders());
     let fits = |seed: &u64| {
-        !finders.contains(&Finder::TransactionSeeds) || Plan::of_seed(*seed).has_transactions()
+        let features = [
+            (Finder::TransactionSeeds, "transactions"),
+            (Finder::QueueSeeds, "queues"),
+        ];
+        let mut needed = features
+            .iter()
+            .filter(|(finder, _)| finders.contains(finder));
+        needed.all(|(_, name)| Plan::of_seed(*seed).has_feature(name))
     };
     let mut seeds = Vec::from_iter((0..).filter(fits).take(SEEDS_MAX));
     // A single broker meets its local faults more often, so two in three of the first seeds have a single broker.

@@ -57,6 +57,13 @@ impl Gateway {
         Capacity { proven, others }
     }
 
+    /// Whether a connection counts as a proven reader. A share group's workers do not: they hold memory for the time of a
+    /// commit, so they could fill the reserve for good and starve new connections.
+    fn is_proven(&self, conn: ConnId) -> bool {
+        self.conns.get(&conn).is_some_and(Connection::is_proven)
+            && !self.share_sessions.contains_key(&conn)
+    }
+
     /// Gives the next connection on the work list its turn. Returns false if there is none.
     pub fn run_next_conn(&mut self, turn: &mut Turn) -> bool {
         let mut next = self.work.ready.pop_front().map(|conn| (conn, false));
@@ -119,18 +126,23 @@ impl Gateway {
     }
 
     /// Decides whether a connection's next request starts. `in_turn` says that its turn among large responses has come.
-    fn admission(&self, class: ResponseClass, connection: &Connection, in_turn: bool) -> Admission {
-        let has_read = connection.unsent() == 0;
-        let capacity = self.capacity_for(class).of(connection.is_proven());
+    fn admission(
+        &self,
+        class: ResponseClass,
+        conn: ConnId,
+        has_read: bool,
+        in_turn: bool,
+    ) -> Admission {
+        let capacity = || self.capacity_for(class).of(self.is_proven(conn));
         let spare = match class {
             ResponseClass::Fetch => self.pools.fetches.spare() > 0,
             ResponseClass::Small => self.pools.replies.spare() > 0,
-            ResponseClass::Large => has_read && capacity && in_turn,
+            ResponseClass::Large => has_read && capacity() && in_turn,
         };
         match (spare, has_read) {
             (true, _) => Admission::Begins,
             (false, false) => Admission::WaitsForSocket,
-            (false, true) if capacity && class != ResponseClass::Large => Admission::Begins,
+            (false, true) if capacity() && class != ResponseClass::Large => Admission::Begins,
             (false, true) => Admission::WaitsForMemory,
         }
     }
@@ -139,13 +151,13 @@ impl Gateway {
     /// thousands, so it queues for memory like a new request.
     pub fn resume_fetch(&mut self, turn: &mut Turn, token: u64) {
         let capacity = self.capacity_for(ResponseClass::Fetch);
-        let conn = self.in_flight.get(&token).map(|in_flight| in_flight.conn);
-        let Some((conn, connection)) =
-            conn.and_then(|conn| Some((conn, self.conns.get_mut(&conn)?)))
-        else {
+        let Some(conn) = self.in_flight.get(&token).map(|in_flight| in_flight.conn) else {
             return;
         };
-        let proven = connection.is_proven();
+        let proven = self.is_proven(conn);
+        let Some(connection) = self.conns.get_mut(&conn) else {
+            return;
+        };
         if connection.woken_fetch.is_none() && capacity.of(proven) {
             return self.start_fetch_round(turn, token);
         }
@@ -203,7 +215,7 @@ impl Gateway {
         let Some(connection) = self.conns.get(&conn) else {
             return false;
         };
-        match self.admission(class, connection, large) {
+        match self.admission(class, conn, connection.unsent() == 0, large) {
             Admission::Begins => {
                 self.work.began_large |= class == ResponseClass::Large;
                 true
@@ -211,7 +223,7 @@ impl Gateway {
             // Progress of the socket schedules it again.
             Admission::WaitsForSocket => false,
             Admission::WaitsForMemory => {
-                let proven = connection.is_proven();
+                let proven = self.is_proven(conn);
                 if let Some(connection) = self.conns.get_mut(&conn) {
                     connection.is_scheduled = true;
                 }
@@ -237,7 +249,7 @@ impl Gateway {
         let small = turn.config.limits.small_answer_bytes;
         let (_, class) = known.unwrap_or_else(|| {
             let class = match request {
-                Request::Fetch(_) => ResponseClass::Fetch,
+                Request::Fetch(_) | Request::ShareFetch(_) => ResponseClass::Fetch,
                 request if cluster.creates(request) => ResponseClass::Large,
                 request if cluster.response_bytes(request) > small => ResponseClass::Large,
                 _ => ResponseClass::Small,

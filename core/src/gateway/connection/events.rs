@@ -164,7 +164,7 @@ impl Gateway {
         }
         let held = response.held_bytes();
         let lane = match &response {
-            Response::Fetch(_) => 0,
+            Response::Fetch(_) | Response::ShareFetch(_) => 0,
             _ if held <= turn.config.limits.small_answer_bytes => 1,
             _ => 2,
         };
@@ -222,6 +222,7 @@ impl Gateway {
             self.pools.responses(lane).give(bytes);
         }
         self.timeouts.deadlines.cancel(check_at, conn);
+        self.close_share_session(turn, conn);
         if open.is_empty() && planted!(turn, IdleClosedConnectionLeaks) {
             return;
         }

@@ -3,5 +3,5 @@
 mod rounds;
 mod session;
 pub(super) mod sessions;
-mod shards;
+pub(super) mod shards;
 pub(super) mod state;

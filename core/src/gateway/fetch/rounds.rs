@@ -15,7 +15,7 @@ use crate::gateway::fanout::split::{by_shard, split};
 use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::gateway::Gateway;
-use crate::ids::ShardId;
+use crate::ids::{ConnId, ShardId};
 use crate::turn::Turn;
 
 /// A fetch takes at most a third of the spare fetch memory, so that many can share it.
@@ -95,12 +95,15 @@ impl Gateway {
         Ok(())
     }
 
+    /// How long a fetch may wait. It does not wait for records that are written after its client's login has ended.
+    pub fn wait_ms(&self, turn: &Turn, conn: ConnId, max_wait_ms: i32) -> u64 {
+        let wait = u64::try_from(max_wait_ms).unwrap_or(0);
+        let ends_at = self.conns.get(&conn).and_then(|it| it.login.ends_at());
+        ends_at.map_or(wait, |it| wait.min(it.millis_since(turn.now.mono)))
+    }
+
     pub fn begin_fetch(&mut self, turn: &mut Turn, in_flight: InFlight, mut request: FetchRequest) {
-        let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
-        // A fetch does not wait for records that are written after its client's session has ended.
-        let connection = self.conns.get(&in_flight.conn);
-        let ends_at = connection.and_then(|it| it.login.ends_at());
-        let wait = ends_at.map_or(wait, |it| wait.min(it.millis_since(turn.now.mono)));
+        let wait = self.wait_ms(turn, in_flight.conn, request.max_wait_ms);
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let max_bytes = max_bytes.min(turn.config.limits.fetch_max_bytes);
@@ -162,7 +165,7 @@ impl Gateway {
             ..
         }) = self.in_flight.get_mut(&token)
         else {
-            return;
+            return self.start_share_round(turn, token);
         };
         // The previous round's reservation is available to this one.
         let all = spare.saturating_add(fetch.reserved);
@@ -245,6 +248,8 @@ impl Gateway {
                 fetch.woken = false;
                 self.resume_fetch(turn, token);
             }
+        } else {
+            self.share_woken(turn, token);
         }
     }
 
@@ -257,6 +262,7 @@ impl Gateway {
         let pending = in_flight.pending;
         let fetch = match &mut in_flight.awaits {
             Awaited::Fetch(fetch) => fetch,
+            Awaited::Share(_) => return self.end_share_wait(turn, token, false),
             Awaited::Groups(groups)
                 if groups.is_parked && !planted!(turn, WaitingMemberNeverReleased) =>
             {

@@ -34,7 +34,7 @@ pub struct Sessions {
     of: DenseMap<ConnId, Entry>,
     /// The sessions without a fetch in flight. Only those can be evicted.
     by_use: BTreeSet<(Instant, ConnId)>,
-    /// The total weight of all sessions.
+    /// The total weight of all sessions, share sessions included.
     weight: u64,
     last_id: i32,
 }
@@ -83,6 +83,17 @@ impl Sessions {
             }
         }
         true
+    }
+
+    /// Reserves the weight of a share session, if it fits.
+    pub fn reserve(&mut self, turn: &mut Turn, weight: u64) -> bool {
+        let fits = self.make_space(turn, weight);
+        self.weight += if fits { weight } else { 0 };
+        fits
+    }
+
+    pub fn release(&mut self, weight: u64) {
+        self.weight -= weight;
     }
 
     /// Takes the session that the request continues, or creates the one that it starts.

@@ -141,11 +141,16 @@ impl Gateway {
         match &mut in_flight.awaits {
             Awaited::Groups(groups) => {
                 let request = groups.open.remove(&index);
+                let wants_lag = matches!(request.as_deref(), Some(Request::DescribeShareGroupOffsets(it)) if it.wants_lag);
                 let failed = |error| request.map_or(Response::Nothing, |it| refusal(&it, error));
                 join(&mut groups.joined, outcome.unwrap_or_else(failed));
                 if groups.open.is_empty() {
-                    let response = groups.respond_now();
-                    self.reply(turn, token, response);
+                    match groups.respond_now() {
+                        Response::DescribeShareGroupOffsets(it) if wants_lag => {
+                            self.await_lags(turn, token, it)
+                        }
+                        response => self.reply(turn, token, response),
+                    }
                 }
             }
             _ if in_flight.pending == 0 => self.drop_timed_out(turn, token),

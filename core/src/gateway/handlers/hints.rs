@@ -6,7 +6,7 @@ use crate::api::*;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
-use crate::ids::NodeId;
+use crate::ids::{NodeId, Uuid};
 
 impl Cluster<'_> {
     /// Adds the current leader and its address to partitions that failed with a leadership error.
@@ -30,8 +30,49 @@ impl Cluster<'_> {
                         .for_each(|it| it.leader = self.hint(topic, it.index, it.error, endpoints));
                 }
             }
+            Response::ShareFetch(ShareFetchResponse {
+                topics, endpoints, ..
+            }) => {
+                for ShareTopicFetched {
+                    topic_id,
+                    partitions,
+                } in topics
+                {
+                    partitions.iter_mut().for_each(|it| {
+                        it.leader = self.share_hint(*topic_id, it.index, it.error, endpoints)
+                    });
+                }
+            }
+            Response::ShareAcknowledge(ShareAcknowledgeResponse {
+                topics, endpoints, ..
+            }) => {
+                for ShareTopicAcknowledged {
+                    topic_id,
+                    partitions,
+                } in topics
+                {
+                    partitions.iter_mut().for_each(|it| {
+                        it.leader = self.share_hint(*topic_id, it.index, it.error, endpoints)
+                    });
+                }
+            }
             _ => {}
         }
+    }
+
+    fn share_hint(
+        &self,
+        id: Uuid,
+        index: i32,
+        error: ErrorCode,
+        endpoints: &mut Vec<Endpoint>,
+    ) -> CurrentLeader {
+        let topic = TopicRef {
+            name: String::new(),
+            id,
+        };
+        self.hint(&topic, index, error, endpoints)
+            .map_or_else(CurrentLeader::default, |it| *it)
     }
 
     /// The leader to name for this error, if any. Its address is added to `endpoints`.

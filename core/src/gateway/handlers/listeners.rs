@@ -182,6 +182,18 @@ impl<'a> Addresses<'a> {
                 let each = it.topics.iter_mut().flat_map(|it| &mut it.partitions);
                 each.for_each(|it| self.drop_hint(&mut it.leader));
             }
+            Response::ShareFetch(it) if !it.endpoints.is_empty() => {
+                self.fill_all(&mut it.endpoints);
+                let each = it.topics.iter_mut().flat_map(|it| &mut it.partitions);
+                each.filter(|it| self.lacks(it.leader.node))
+                    .for_each(|it| it.leader = CurrentLeader::default());
+            }
+            Response::ShareAcknowledge(it) if !it.endpoints.is_empty() => {
+                self.fill_all(&mut it.endpoints);
+                let each = it.topics.iter_mut().flat_map(|it| &mut it.partitions);
+                each.filter(|it| self.lacks(it.leader.node))
+                    .for_each(|it| it.leader = CurrentLeader::default());
+            }
             _ => {}
         }
     }

@@ -332,6 +332,10 @@ impl<'a> Cluster<'a> {
             Request::OffsetFetch(request) => self.offsets_bytes(request),
             Request::DescribeGroups(request) => UNKNOWN_BYTES * request.groups.len() as u64,
             Request::ConsumerGroupDescribe(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::ShareGroupDescribe(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::DescribeShareGroupOffsets(request) => {
+                UNKNOWN_BYTES * request.groups.len() as u64 + 16 * request.heap_bytes()
+            }
             Request::DescribeTransactions(request) => {
                 UNKNOWN_BYTES * request.transactional_ids.len() as u64
             }

@@ -11,7 +11,7 @@ use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::gateway::Gateway;
 use crate::ids::Uuid;
 use crate::image::OFFSETS_TOPIC;
-use crate::transaction::split;
+use crate::transaction::{id_of, split};
 use crate::turn::Turn;
 
 /// Whether the coordinator may have to give the request a new producer id.
@@ -62,6 +62,8 @@ impl Gateway {
                 // Its client may have retried by now, and must not be fenced by its own earlier request.
                 let response = request.refusal(ErrorCode::NotCoordinator, "");
                 self.finish(turn, in_flight, response)
+            } else if id_of(&request).is_none() {
+                self.send_to_coordinators(turn, in_flight, *request)
             } else {
                 self.send_to_transaction_coordinators(turn, in_flight, *request)
             }

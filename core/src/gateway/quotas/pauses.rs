@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::buckets::ClientQuotas;
-use crate::api::{PartitionFetched, Request, Response};
+use crate::api::*;
 use crate::contract::{CloseReason, QuotaUse};
 use crate::gateway::connection::state::Pace;
 use crate::gateway::Gateway;
@@ -62,11 +62,12 @@ impl Gateway {
                     self.charge(turn, conn, &bucket, it.record_bytes());
                 }
             }
-            Request::Fetch(it) => {
+            Request::Fetch(FetchRequest { max_bytes, .. })
+            | Request::ShareFetch(ShareFetchRequest { max_bytes, .. }) => {
                 if let Some(bucket) = self.bucket_of(turn, conn, QuotaKind::Fetch) {
                     let balance = self.buckets.balance(turn.now.mono, &bucket);
                     let most = balance.max(bucket.rate.div_ceil(FETCH_FLOOR_PART));
-                    it.max_bytes = it.max_bytes.min(most.try_into().unwrap_or(i32::MAX));
+                    *max_bytes = most.try_into().unwrap_or(i32::MAX).min(*max_bytes);
                 }
             }
             _ => {}
@@ -81,6 +82,14 @@ impl Gateway {
                 if let Some(bucket) = self.bucket_of(turn, conn, QuotaKind::Fetch) {
                     let parts = it.topics.iter().flat_map(|it| &it.partitions);
                     let bytes: usize = parts.map(PartitionFetched::bytes).sum();
+                    self.charge(turn, conn, &bucket, bytes as u64);
+                }
+                &mut it.throttle_time_ms
+            }
+            Response::ShareFetch(it) => {
+                if let Some(bucket) = self.bucket_of(turn, conn, QuotaKind::Fetch) {
+                    let parts = it.topics.iter().flat_map(|it| &it.partitions);
+                    let bytes: usize = parts.map(SharePartitionFetched::bytes).sum();
                     self.charge(turn, conn, &bucket, bytes as u64);
                 }
                 &mut it.throttle_time_ms

@@ -53,6 +53,11 @@ impl Gateway {
                 return self.finish(turn, in_flight, Response::Fetch(response));
             }
         }
+        if let Request::ShareFetch(fetch) = &mut request {
+            if let Err((error, why)) = self.enter_share_session(turn, &mut in_flight, fetch) {
+                return self.finish(turn, in_flight, request.refusal(error, why));
+            }
+        }
         if planted!(turn, FetchCheckedWithoutSession) && is_idle_session {
             let (request, _) = check(request, &mut Rights::new(turn, &Identity::BROKER));
             return self.proceed(turn, in_flight, request);
@@ -66,6 +71,10 @@ impl Gateway {
         let (checked, filter) = check(request, &mut rights);
         if let Some(event) = rights.into_audit(api) {
             self.audit(turn, conn, event);
+        }
+        // A client without rights must not keep a part of `max.fetch.session.partitions`.
+        if matches!(checked, Checked::Answered(Response::ShareFetch(_))) {
+            self.close_share_session(turn, conn);
         }
         in_flight.filter = filter;
         self.proceed(turn, in_flight, checked);

@@ -8,6 +8,7 @@ use crate::api::{FindCoordinatorRequest, MetadataRequest, Request, Response};
 use crate::gateway::fanout::partial::PartialResponse;
 use crate::gateway::fetch::sessions::InSession;
 use crate::gateway::fetch::state::FetchState;
+use crate::gateway::share::state::{Lags, ShareState};
 use crate::ids::{ConnId, RequestId};
 use crate::time::Instant;
 
@@ -22,6 +23,10 @@ pub enum Awaited {
     },
     /// A fetch, which may park.
     Fetch(Box<FetchState>),
+    /// A ShareFetch, which may park, or a ShareAcknowledge.
+    Share(Box<ShareState>),
+    /// The high watermarks for the lag of queues.
+    Lags(Box<Lags>),
     /// The controller's response. `on_timeout` is sent instead if that times out.
     Admin { on_timeout: Option<Box<Response>> },
     /// The creation of topics, after which Metadata is answered.
@@ -32,8 +37,8 @@ pub enum Awaited {
     Groups(Box<GroupRequest>),
     /// A block of producer ids.
     ProducerIds,
-    /// A block of producer ids or the creation of `__consumer_offsets`, after which this goes to its transaction
-    /// coordinator.
+    /// A block of producer ids, the creation of `__consumer_offsets` or the record for share groups, after which this
+    /// goes to its coordinator.
     Prerequisite(Box<Request>),
     /// The driver's check of a password or a token.
     LoginJob,
@@ -108,6 +113,7 @@ impl InFlight {
     pub fn reserved(&self) -> u64 {
         match &self.awaits {
             Awaited::Fetch(fetch) => fetch.reserved,
+            Awaited::Share(share) => share.reserved,
             _ => 0,
         }
     }

@@ -80,6 +80,15 @@ impl Gateway {
             }
             controller_request!() => self.change_metadata(turn, in_flight, request),
             Request::Fetch(request) => self.begin_fetch(turn, in_flight, request),
+            Request::ShareFetch(it) => self.begin_share_fetch(turn, in_flight, it),
+            Request::ShareAcknowledge(it) => self.begin_share_acknowledge(turn, in_flight, it),
+            Request::ShareGroupHeartbeat(_)
+            | Request::ShareGroupDescribe(_)
+            | Request::DescribeShareGroupOffsets(_)
+            | Request::AlterShareGroupOffsets(_)
+            | Request::DeleteShareGroupOffsets(_) => {
+                self.begin_share_group_request(turn, in_flight, request)
+            }
             Request::Produce(_)
             | Request::ListOffsets(_)
             | Request::OffsetForLeaderEpoch(_)
@@ -181,8 +190,8 @@ impl Gateway {
         if let Some(connection) = self.conns.get_mut(&in_flight.conn) {
             connection.open.remove(&token);
         }
-        if let Awaited::Fetch(fetch) = &mut in_flight.awaits {
-            self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
+        self.pools.fetches.give(in_flight.reserved());
+        if let Awaited::Fetch(fetch) = &in_flight.awaits {
             if !planted!(turn, FinishedFetchStaysRegistered) {
                 for shard in fetch.shards.all().iter().map(|it| ShardId(it.shard)) {
                     turn.send_to_shard(shard, ShardMessage::Cancel { token });
@@ -227,7 +236,10 @@ impl Gateway {
             | Awaited::Prerequisite(_)
             | Awaited::ProducerIds => false,
             Awaited::Groups(_) => return self.respond_now(turn, token),
-            Awaited::LoginJob | Awaited::FailedLogin(_) => return self.drop_request(turn, token),
+            Awaited::Share(_) => return self.end_share_wait(turn, token, true),
+            Awaited::LoginJob | Awaited::FailedLogin(_) | Awaited::Lags(_) => {
+                return self.drop_request(turn, token)
+            }
             Awaited::Fetch(_) | Awaited::TimedOut => true,
         };
         if !wanted {
@@ -396,6 +408,9 @@ impl Gateway {
         };
         in_flight.pending -= 1;
         match response {
+            ShardResponse::Admin(response) if matches!(in_flight.awaits, Awaited::Share(_)) => {
+                self.queues_responded(turn, token, response)
+            }
             ShardResponse::Admin(response) => self.controller_responded(turn, token, response),
             ShardResponse::Groups(index, outcome) => {
                 self.coordinator_responded(turn, token, index, outcome)
@@ -493,6 +508,8 @@ impl Gateway {
             | Awaited::Groups(_)
             | Awaited::ProducerIds
             | Awaited::Prerequisite(_)
+            | Awaited::Share(_)
+            | Awaited::Lags(_)
             | Awaited::LoginJob
             | Awaited::FailedLogin(_) => {}
         }
@@ -556,7 +573,11 @@ impl Gateway {
                 self.reply(turn, token, response);
                 return self.close(turn, conn, CloseReason::LoginFailed);
             }
-            Awaited::Fetch(_) | Awaited::LoginJob | Awaited::TimedOut => return,
+            Awaited::Lags(lags) => {
+                let response = lags.take_response();
+                return self.reply(turn, token, response);
+            }
+            Awaited::Fetch(_) | Awaited::Share(_) | Awaited::LoginJob | Awaited::TimedOut => return,
         };
         in_flight.awaits = Awaited::TimedOut;
         let reply_to = in_flight.take_reply_to();

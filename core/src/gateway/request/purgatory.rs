@@ -12,6 +12,9 @@ use crate::pools::Pools;
 use crate::time::Instant;
 use crate::turn::Turn;
 
+/// The most group requests that an eviction skips, which bounds its time.
+const SPARED_MAX: usize = 64;
+
 impl Purgatory {
     pub fn len(&self) -> usize {
         self.waiting.len() + self.blocking.len()
@@ -45,7 +48,7 @@ impl Gateway {
             self.pools.parked.take(held);
         }
         while !self.pools.parked.has_space() && self.purgatory.waiting.len() > 1 {
-            if let Some(first) = self.purgatory.waiting.first().copied() {
+            if let Some(first) = self.first_to_evict(turn) {
                 self.evict(turn, first);
             }
         }
@@ -53,6 +56,20 @@ impl Gateway {
         if self.purgatory.blocking.contains(&token) && self.blocks_scarce_memory(token) {
             self.evict(turn, token);
         }
+    }
+
+    /// Returns the oldest parked request, but skips group requests that hold up to half of the pool. An early response to
+    /// a JoinGroup or a SyncGroup restarts its rebalance, so under steady fetches the rebalance would never end.
+    fn first_to_evict(&self, turn: &Turn) -> Option<u64> {
+        let (waiting, mut spared_bytes) = (&self.purgatory.waiting, 0);
+        let mut is_spared = |token: &u64| {
+            let in_flight = &self.in_flight[token];
+            spared_bytes += in_flight.held;
+            matches!(in_flight.awaits, Awaited::Groups(_))
+                && spared_bytes <= turn.config.limits.parked_bytes / 2
+        };
+        let unspared = waiting.iter().take(SPARED_MAX).find(|it| !is_spared(it));
+        unspared.or(waiting.first()).copied()
     }
 
     /// Moves a request's bytes back to the pool of running requests.
@@ -117,8 +134,9 @@ impl Gateway {
         let held: u64 = purgatory
             .map(|token| {
                 let in_flight = &self.in_flight[token];
-                let fetch = match &in_flight.awaits {
-                    Awaited::Fetch(fetch) => fetch,
+                let (last, gone) = match &in_flight.awaits {
+                    Awaited::Fetch(it) => (it.last, it.gone),
+                    Awaited::Share(it) => (it.last, it.gone),
                     Awaited::Groups(groups)
                         if groups.is_parked && !self.conns[&in_flight.conn].gone =>
                     {
@@ -128,11 +146,11 @@ impl Gateway {
                 };
                 let is_set = |at| self.request_deadlines.contains(at, *token);
                 assert!(
-                    fetch.last || in_flight.deadline.is_some_and(is_set),
+                    last || in_flight.deadline.is_some_and(is_set),
                     "a fetch waits without a deadline"
                 );
                 assert!(
-                    fetch.gone || !self.conns[&in_flight.conn].gone,
+                    gone || !self.conns[&in_flight.conn].gone,
                     "a fetch waits for a connection that is gone"
                 );
                 in_flight.held

@@ -56,11 +56,12 @@ impl ClassicGroup {
         let member = member_of(request, member_id);
         let held = before.map_or(0, Member::bytes);
         let more = member.bytes().saturating_sub(held);
-        let is_full = before.is_none() && self.members.len() as u64 >= step.settings().max_size;
-        if is_full || !step.has_capacity(self.bytes, more) {
+        let is_known = before.is_some();
+        let is_full = !is_known && self.members.len() as u64 >= step.settings().max_size;
+        if is_full || !self.make_room(step, id, more) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
-        match (before.is_some(), replaced) {
+        match (is_known, replaced) {
             (_, Some(old)) if id.is_empty() => {
                 self.replace(step, &old, member, request.may_skip_assignment)
             }
@@ -76,6 +77,18 @@ impl ClassicGroup {
             }
         }
         Ok(())
+    }
+
+    /// Forgets pending ids other than `own` until `more` bytes fit, and returns whether they do. While the log cannot commit,
+    /// each retry of a client leaves such an id, and none expires. A client whose id is forgotten asks for a new one.
+    fn make_room(&mut self, step: &mut Step, own: &str, more: u64) -> bool {
+        while !step.has_capacity(self.bytes, more) {
+            let Some(id) = self.pending.iter().find(|it| *it != own).cloned() else {
+                return false;
+            };
+            self.forget_pending(step, &id);
+        }
+        true
     }
 
     /// Responds with MEMBER_ID_REQUIRED, so that a client's retries do not each create a member (KIP-394).

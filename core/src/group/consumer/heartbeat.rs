@@ -72,7 +72,7 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
 }
 
 /// Sorts and deduplicates topic names, as a record stores them.
-pub(super) fn sorted_unique(names: &[String]) -> Vec<String> {
+pub fn sorted_unique(names: &[String]) -> Vec<String> {
     let mut names = names.to_vec();
     names.sort();
     names.dedup();

@@ -8,7 +8,7 @@
 //!
 //! The rules follow Kafka's `GroupMetadataManager.java` and `CurrentAssignmentBuilder.java`.
 
-mod assignor;
+pub(super) mod assignor;
 mod draft;
 mod heartbeat;
 mod migration;
@@ -16,5 +16,5 @@ mod re2;
 mod topics;
 
 pub use draft::{preferred_assignor, Draft};
-pub use heartbeat::{check_heartbeat, Refusal};
+pub use heartbeat::{check_heartbeat, sorted_unique, Refusal};
 pub use topics::{compile as compile_pattern, Subscribed};

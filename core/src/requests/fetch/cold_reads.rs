@@ -204,7 +204,7 @@ impl Requests {
     /// Serves a fetch from memory or starts its next read. It has only empty batches before `reached`.
     fn plan_fetch(&mut self, turn: &mut Turn, fetch: FetchRead, reached: i64, replica: &Replica) {
         let log = replica.log();
-        let visible = fetch.isolation.visible(replica);
+        let visible = fetch.isolation.visible(replica).until(fetch.until);
         let visible = planted!(turn, ColdReadEndsAtWatermark => replica.committed(), else visible);
         let from = visible.skip_empty(reached);
         let (records, more) = match visible.read(from, fetch.limit, fetch.whole) {

@@ -95,13 +95,14 @@ impl Requests {
         let wanted = FetchRead {
             at,
             offset: fetch.fetch_offset,
+            until: pending.until,
             limit,
             whole,
             by,
             isolation: pending.isolation,
         };
         let log = replica.log();
-        let visible = pending.isolation.visible(replica);
+        let visible = pending.isolation.visible(replica).until(pending.until);
         let from = visible.skip_empty(fetch.fetch_offset);
         match visible.read(from, limit, whole) {
             Err(code) => self.done(turn, at, failed(code)),

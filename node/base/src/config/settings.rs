@@ -8,7 +8,7 @@ use seedlog_core::config::{
     boolean, check_batch_size, number, Config, Settings, TopicDefaults,
     TRANSACTION_CONNECTION_CHECK,
 };
-use seedlog_core::image::broker_name_of;
+use seedlog_core::image::{broker_name_of, is_cluster_config};
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
 
@@ -109,6 +109,9 @@ fn suggestion(name: &str) -> String {
             "; set it for all topics with {}",
             alter_command(it, "VALUE")
         ),
+        _ if is_cluster_config(name) => {
+            format!("; set it with `seedlog cluster config set {name}=VALUE`")
+        }
         (None, Some(it)) => format!("; the closest match is {it}"),
         (None, None) => String::new(),
     }

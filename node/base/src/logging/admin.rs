@@ -162,6 +162,31 @@ fn data_change(request: &Request, image: &Image, values: Values) -> Option<Strin
             let verb = format!("delete the offsets of group {} in", shortened(&it.group_id));
             of_each(&verb, &it.topics, |it| shortened(&it.name))
         }
+        Request::AlterShareGroupOffsets(it) => {
+            let verb = format!("reset the queues of group {} in", shortened(&it.group_id));
+            of_each(&verb, &it.topics, |topic| {
+                let each = topic
+                    .partitions
+                    .iter()
+                    .map(|it| format!("{} to {}", it.index, it.start_offset));
+                format!(
+                    "{} (partition {})",
+                    shortened(&topic.name),
+                    listed(each, topic.partitions.len())
+                )
+            })
+        }
+        Request::DeleteShareGroupOffsets(it) => {
+            let verb = format!("delete the queues of group {} in", shortened(&it.group_id));
+            of_each(&verb, &it.topics, |it| shortened(&it.name))
+        }
+        _ => return None,
+    })
+}
+
+/// Describes a request that ends transactions by hand.
+fn marker_change(request: &Request) -> Option<String> {
+    Some(match request {
         Request::WriteTxnMarkers(it) => of_each("end the transaction of", &it.markers, |marker| {
             let topics = marker.topics.iter().map(|it| {
                 format!(
@@ -316,6 +341,7 @@ pub fn action(request: &Request, is_http_admin: bool, image: &Image) -> Option<A
         _ => {
             let text = |values| {
                 data_change(request, image, values)
+                    .or_else(|| marker_change(request))
                     .or_else(|| cluster_change(request))
                     .or_else(|| security_change(request))
                     .or_else(|| is_http_admin.then(|| http_admin_change(request))?)

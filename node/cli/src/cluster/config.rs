@@ -6,10 +6,9 @@ use seedlog_base::config::units::name_and_value;
 use seedlog_client::cluster::cluster;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    alter_configs, alter_node_configs, config_source, configs_in, configs_request,
+    alter_configs, alter_resource, config_source, configs_in, configs_request,
 };
 use seedlog_core::api::*;
-use seedlog_core::ids::NodeId;
 use serde_json::json;
 
 use crate::error::CommandError;
@@ -45,7 +44,8 @@ pub enum Config {
     },
 }
 
-fn assignment(text: &str) -> Result<ConfigChange, &'static str> {
+/// Parses `NAME=VALUE`.
+pub fn assignment(text: &str) -> Result<ConfigChange, &'static str> {
     let (name, value) = name_and_value(text).or(Err("expected NAME=VALUE"))?;
     Ok(ConfigChange {
         name: name.into(),
@@ -54,22 +54,25 @@ fn assignment(text: &str) -> Result<ConfigChange, &'static str> {
     })
 }
 
+/// The changes that remove these configs.
+pub fn deletions(names: &[String]) -> Vec<ConfigChange> {
+    let deletion = |name: &String| ConfigChange {
+        name: name.clone(),
+        operation: OPERATION_DELETE,
+        value: None,
+    };
+    names.iter().map(deletion).collect()
+}
+
 /// Runs a `cluster config` subcommand.
 pub fn run(client: &mut Client, command: &Config, output: Output) -> Result<(), CommandError> {
     let (verb, changes, node) = match command {
         Config::Get { names, node } => return get(client, names, *node, output),
         Config::Set { changes, node } => ("set", changes.clone(), node),
-        Config::Reset { names, node } => {
-            let deletion = |name: &String| ConfigChange {
-                name: name.clone(),
-                operation: OPERATION_DELETE,
-                value: None,
-            };
-            ("reset", names.iter().map(deletion).collect(), node)
-        }
+        Config::Reset { names, node } => ("reset", deletions(names), node),
     };
     match node {
-        Some(node) => alter_node_configs(client, NodeId(*node), changes.clone())?,
+        Some(node) => alter_resource(client, RESOURCE_BROKER, &node.to_string(), changes.clone())?,
         None => alter_configs(client, &[None], &changes)?,
     }
     let names = Vec::from_iter(changes.into_iter().map(|it| it.name));
@@ -108,6 +111,14 @@ fn get(
         )));
     }
     configs.retain(|it| names.is_empty() || names.contains(&it.name));
+    print_configs(configs, output)
+}
+
+/// Prints configs with their sources, in the order of their names.
+pub fn print_configs(
+    mut configs: Vec<DescribedConfig>,
+    output: Output,
+) -> Result<(), CommandError> {
     configs.sort_by(|one, other| one.name.cmp(&other.name));
     if output == Output::Json {
         let each = configs.iter().map(|it| {

@@ -8,7 +8,7 @@ use clap::Args;
 use seedlog_client::cluster::{self, address_of, Partitions};
 use seedlog_client::error::{with_retries, ClientError};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{alter_configs, alter_node_configs};
+use seedlog_client::topics::{alter_configs, alter_resource};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::{DECOMMISSIONING, REBALANCE_RATE};
@@ -51,7 +51,12 @@ pub fn decommission(
     let (node, id) = (NodeId(options.node), options.node);
     let say = |text: &str| output.print_line(text, json!({"message": text}));
     if options.cancel {
-        alter_node_configs(client, node, vec![delete(DECOMMISSIONING)])?;
+        alter_resource(
+            client,
+            RESOURCE_BROKER,
+            &node.0.to_string(),
+            vec![delete(DECOMMISSIONING)],
+        )?;
         return say(&format!("node {id} stays in the cluster"));
     }
     check_space(client, node)?;
@@ -66,7 +71,12 @@ pub fn decommission(
     if let Some(rate) = options.throttle {
         alter_configs(client, &[None], &[set(REBALANCE_RATE, rate)])?;
     }
-    alter_node_configs(client, node, vec![set(DECOMMISSIONING, true)])?;
+    alter_resource(
+        client,
+        RESOURCE_BROKER,
+        &node.0.to_string(),
+        vec![set(DECOMMISSIONING, true)],
+    )?;
     say(&format!(
         "node {id} is being decommissioned; the controller goes on if this command ends"
     ))?;

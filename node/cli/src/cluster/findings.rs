@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_base::logging::quorum::NO_CONTROLLER;
 use seedlog_client::cluster::{self, is_unreadable, Partitions, CHUNK_SIZE};
 use seedlog_client::error::{ClientError, ClientErrorKind};
+use seedlog_client::queues;
 use seedlog_client::routing::Client;
 use seedlog_client::{groups, http};
 use seedlog_core::api::DescribedQuorum;
@@ -280,8 +281,19 @@ fn lagging_groups(
 fn committed_offsets(client: &mut Client) -> Result<BTreeMap<String, Offsets>, ClientError> {
     let (addresses, mut committed) = (client.brokers()?, BTreeMap::new());
     let mut ask = |coordinator: &mut Client| {
-        let ids = Vec::from_iter(groups::list(coordinator)?.into_iter().map(|it| it.group_id));
-        ids.chunks(CHUNK_SIZE).try_for_each(|some| {
+        let listed = groups::list(coordinator)?;
+        let ids = |is_share| {
+            let of_type = listed
+                .iter()
+                .filter(|it| (it.group_type == queues::SHARE) == is_share);
+            Vec::from_iter(of_type.map(|it| it.group_id.clone()))
+        };
+        for some in ids(true).chunks(CHUNK_SIZE) {
+            for (id, all) in queues::queues(coordinator, some, false)? {
+                committed.insert(id, queues::progress(&all));
+            }
+        }
+        ids(false).chunks(CHUNK_SIZE).try_for_each(|some| {
             groups::committed(coordinator, some).map(|it| committed.extend(it))
         })
     };

@@ -1,6 +1,6 @@
 //! `seedlog cluster`: shows the cluster's state, changes its configs, voters and feature level, and moves partitions.
 
-mod config;
+pub mod config;
 mod decommission;
 mod findings;
 mod health;

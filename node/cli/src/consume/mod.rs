@@ -1,6 +1,7 @@
-//! `seedlog consume`: fetches the records of topics and prints them, optionally as a member of a consumer group.
+//! `seedlog consume`: fetches the records of topics and prints them, optionally as a member of a group.
 
 mod member;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, IsTerminal, Write};
@@ -63,6 +64,10 @@ pub struct Consume {
     /// only to partitions without a committed offset.
     #[arg(long, short = 'g', conflicts_with = "partition")]
     pub group: Option<String>,
+    /// Join this share group, take records beside its other workers, and accept what was printed. --from then applies
+    /// only to partitions that the group has never read, and only if it has no members.
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "filter", "isolation"])]
+    pub queue: Option<String>,
     /// Read only this partition.
     #[arg(long, short = 'p')]
     pub partition: Option<i32>,
@@ -156,6 +161,16 @@ struct Printed {
 }
 
 impl Consume {
+    fn printer<'a>(&'a self, topic: &'a str) -> Printer<'a> {
+        Printer {
+            format: self.format,
+            topic: self.names_topics().then_some(topic),
+            meta: self.meta,
+            separator: self.key_separator.as_deref(),
+            is_terminal: io::stdout().is_terminal(),
+        }
+    }
+
     fn names_topics(&self) -> bool {
         self.topics.len() > 1 || names::is_pattern(&self.topics[0])
     }
@@ -202,8 +217,14 @@ fn progress_into_file(total: Option<u64>) -> ProgressBar {
 pub fn consume(options: &Consume) -> Result<(), CommandError> {
     let client = &mut options.target.connect()?;
     let names = names::expand(client, &options.topics)?;
-    if options.group.is_some() && names.len() > 1 {
-        return Err(CommandError::Flags("--group takes one topic"));
+    match (&options.group, &options.queue) {
+        (Some(_), _) if names.len() > 1 => {
+            return Err(CommandError::Flags("--group takes one topic"))
+        }
+        (_, Some(_)) if names.len() > 1 => {
+            return Err(CommandError::Flags("--queue takes one topic"))
+        }
+        _ => {}
     }
     let opened = names
         .into_iter()
@@ -221,24 +242,14 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
         };
         print_line(&format!("{topic}PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE"))?;
     }
-    if let (Some(group), [(reader, _)]) = (&options.group, &mut opened[..]) {
-        let group = find_group(client, group)?;
-        let mut member = GroupMember::new(
-            &group,
-            reader.topic.clone(),
-            options.from,
-            options.isolation,
-        )?;
-        return match consume_in_group(client, reader, &mut printed, &mut member) {
-            // The coordinator cannot be reached, so do not try to leave the group.
-            Err(failure) if failure.is_unreachable() => Err(failure),
-            Err(failure) if failure.exit_code() != 0 => {
-                // Report the first error, not a later one.
-                let _ = member.leave(client);
-                Err(failure)
-            }
-            _ => Ok(member.leave(client)?),
-        };
+    match (&options.group, &options.queue, &mut opened[..]) {
+        (Some(group), _, [(reader, _)]) => {
+            return consume_as_member(client, group, reader, &mut printed)
+        }
+        (_, Some(group), [(reader, topic)]) => {
+            return worker::work(client, group, reader, topic, &mut printed)
+        }
+        _ => {}
     }
     let mut readers = Vec::new();
     for (mut reader, metadata) in opened {
@@ -286,6 +297,38 @@ fn consume_alone(
     Ok(())
 }
 
+/// Joins a consumer group, consumes, and leaves.
+fn consume_as_member(
+    client: &mut Client,
+    group: &str,
+    reader: &mut Reader,
+    printed: &mut Printed,
+) -> Result<(), CommandError> {
+    let (group, options) = (find_group(client, group)?, reader.options);
+    let mut member = GroupMember::new(
+        &group,
+        reader.topic.clone(),
+        options.from,
+        options.isolation,
+    )?;
+    match consume_in_group(client, reader, printed, &mut member) {
+        // The coordinator cannot be reached, so do not try to leave the group.
+        Err(failure) if failure.is_unreachable() => Err(failure),
+        Err(failure) if failure.exit_code() != 0 => {
+            // Report the first error, not a later one.
+            let _ = member.leave(client);
+            Err(failure)
+        }
+        _ => Ok(member.leave(client)?),
+    }
+}
+
+/// Returns a function that tells whether a signal has asked the command to stop.
+fn watch_signals() -> Result<impl Fn() -> bool, CommandError> {
+    let stop = stop_signal().map_err(|e| CommandError::io("cannot install signal handlers", e))?;
+    Ok(move || is_ready(&stop, PollFlags::IN).is_ok_and(|is| is))
+}
+
 /// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at the end offsets.
 fn consume_in_group(
     client: &mut Client,
@@ -293,9 +336,8 @@ fn consume_in_group(
     printed: &mut Printed,
     member: &mut GroupMember,
 ) -> Result<(), CommandError> {
-    let no_signals = |e: io::Error| CommandError::io("cannot install signal handlers", e);
-    let stop = stop_signal().map_err(no_signals)?;
-    while printed.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
+    let is_stopped = watch_signals()?;
+    while printed.left > 0 && !is_stopped() {
         check_output_open()?;
         member.poll(client)?;
         reader.next = member.positions();
@@ -351,13 +393,7 @@ fn print(
             skip_to(next, name, index, starts.get(&index).copied())?;
         }
     }
-    let printer = Printer {
-        format: options.format,
-        topic: options.names_topics().then_some(name),
-        meta: options.meta,
-        separator: options.key_separator.as_deref(),
-        is_terminal: io::stdout().is_terminal(),
-    };
+    let printer = options.printer(name);
     let mut out = io::BufWriter::new(io::stdout().lock());
     for Fetched {
         index,
@@ -506,18 +542,20 @@ fn decoded(
         }
         true
     });
-    read.map_err(|error| {
-        ClientErrorKind::Malformed(match error {
-            ReadError::Malformed(why) => why.into(),
-            ReadError::Decompression { base_offset } => {
-                format!("{what}: cannot decompress the batch at offset {base_offset}")
-            }
-        })
-    })?;
+    read.map_err(|error| unreadable(&what, error))?;
     Ok(Fetched {
         index: part.index,
         next_offset,
         records,
+    })
+}
+
+fn unreadable(what: &str, error: ReadError) -> ClientErrorKind {
+    ClientErrorKind::Malformed(match error {
+        ReadError::Malformed(why) => why.into(),
+        ReadError::Decompression { base_offset } => {
+            format!("{what}: cannot decompress the batch at offset {base_offset}")
+        }
     })
 }
 

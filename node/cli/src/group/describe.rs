@@ -1,9 +1,10 @@
-//! `seedlog group describe`: prints a group's members, committed offsets and lag.
+//! `seedlog group describe`: prints a group's members, its committed offsets or queues, and its lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_base::logging::escape;
 use seedlog_client::groups::{self, Described};
+use seedlog_client::queues::{queues_of, Queues, SHARE};
 use serde_json::{json, Value};
 
 use crate::error::CommandError;
@@ -23,6 +24,17 @@ struct Progress<'a> {
 impl Progress<'_> {
     fn lag(&self) -> Option<i64> {
         Some(groups::lag(self.committed?, self.end?))
+    }
+
+    fn as_json(&self) -> Value {
+        json!({
+            "topic": self.topic,
+            "partition": self.index,
+            "committed": self.committed,
+            "end": self.end,
+            "lag": self.lag(),
+            "owner": self.owner,
+        })
     }
 
     fn cells(&self) -> [String; 6] {
@@ -54,6 +66,9 @@ pub fn describe(
     let client = &mut target.connect()?;
     let name = &find_group(client, typed)?;
     let group = groups::describe_one(client, name, why)?.ok_or_else(|| not_found(name))?;
+    if group.protocol == SHARE {
+        return print_queues(&group, &queues_of(client, name)?, output);
+    }
     let committed = groups::committed_by(client, name)?;
     let owners: BTreeMap<_, _> = (group.members.iter())
         .flat_map(|member| member.owned.iter().map(|it| (it, member.id.as_str())))
@@ -69,7 +84,10 @@ pub fn describe(
         owner: owners.get(it).copied(),
     }));
     if output == Output::Json {
-        return print_json(&as_json(&group, &progress));
+        return print_json(&as_json(
+            &group,
+            progress.iter().map(Progress::as_json).collect(),
+        ));
     }
     print_members(&group, why, output)?;
     let mut rows = progress.iter().map(Progress::cells);
@@ -83,6 +101,40 @@ pub fn describe(
     rows.try_for_each(|[topic, index, at, end, lag, owner]| {
         print_line(&format!(
             "  {topic}/{index}  committed={at} end={end} lag={lag} owner={owner}"
+        ))
+    })
+}
+
+fn print_queues(group: &Described, queues: &Queues, output: Output) -> Result<(), CommandError> {
+    let each = queues.iter().map(|(key, it)| {
+        // Kafka does not tell the open offsets, and a leader may not have told its end.
+        let (open, lag) = (
+            (it.end_offset >= 0).then_some(it.open),
+            (it.lag >= 0).then_some(it.lag),
+        );
+        (key, it.start_offset, open, lag)
+    });
+    if output == Output::Json {
+        let each = each.map(|(key, start, open, lag)| json!({"topic": key.topic, "partition": key.index, "start": start, "open": open, "lag": lag}));
+        return print_json(&as_json(group, each.collect()));
+    }
+    print_members(group, false, output)?;
+    let mut rows = each.map(|(key, start, open, lag)| {
+        [
+            escape::name(&key.topic),
+            key.index.to_string(),
+            start.to_string(),
+            or_dash(open),
+            or_dash(lag),
+        ]
+    });
+    if output == Output::Terminal {
+        print_line("")?;
+        return print_table(["TOPIC", "PARTITION", "START", "OPEN", "LAG"], rows);
+    }
+    rows.try_for_each(|[topic, index, start, open, lag]| {
+        print_line(&format!(
+            "  {topic}/{index}  start={start} open={open} lag={lag}"
         ))
     })
 }
@@ -131,26 +183,16 @@ fn print_members(group: &Described, why: bool, output: Output) -> Result<(), Com
     Ok(())
 }
 
-fn as_json(group: &Described, progress: &[Progress]) -> Value {
+fn as_json(group: &Described, partitions: Value) -> Value {
     let members = group.members.iter().map(|it| {
         let why = Some(&it.why).filter(|it| !it.is_empty());
         json!({"id": it.id, "client": it.client, "host": it.host, "partitions": it.owned.len(), "why": why})
-    });
-    let partitions = progress.iter().map(|it| {
-        json!({
-            "topic": it.topic,
-            "partition": it.index,
-            "committed": it.committed,
-            "end": it.end,
-            "lag": it.lag(),
-            "owner": it.owner,
-        })
     });
     json!({
         "name": group.id,
         "protocol": group.protocol,
         "state": group.state,
         "members": Value::from_iter(members),
-        "partitions": Value::from_iter(partitions),
+        "partitions": partitions,
     })
 }

@@ -1,5 +1,6 @@
-//! `seedlog group`: lists, describes, resets and deletes consumer groups of both protocols.
+//! `seedlog group`: lists, describes, configures, resets and deletes consumer groups and share groups.
 
+mod config;
 mod describe;
 pub mod name;
 mod reset;
@@ -27,7 +28,7 @@ pub enum Group {
         #[command(flatten)]
         target: Target,
     },
-    /// Show a group's members, committed offsets and lag.
+    /// Show a group's members, its committed offsets or queues, and its lag.
     Describe {
         /// Group id.
         name: String,
@@ -37,6 +38,8 @@ pub enum Group {
         #[command(flatten)]
         target: Target,
     },
+    /// Show or change a group's configs.
+    Config(config::Config),
     /// Reset the offsets of a group that has no members. This is a dry run unless --execute is given.
     Reset(reset::Reset),
     /// Delete a group that has no members, and its offsets.
@@ -54,6 +57,7 @@ pub fn run(command: &Group, output: Output) -> Result<(), CommandError> {
     match command {
         Group::Ls { target } => list(target, output),
         Group::Describe { name, why, target } => describe::describe(target, name, *why, output),
+        Group::Config(options) => config::config(options, output),
         Group::Reset(options) => reset::reset(options, output),
         Group::Rm { name, target } => remove(target, name, output),
     }

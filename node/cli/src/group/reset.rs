@@ -1,14 +1,14 @@
-//! `seedlog group reset`: sets the committed offsets of a group that has no members.
+//! `seedlog group reset`: sets the committed offsets, or the queues, of a group that has no members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgGroup, Args};
 use seedlog_base::logging::escape;
 use seedlog_client::error::ClientError;
-use seedlog_client::groups;
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{describe_partitions, offsets, EARLIEST, LATEST};
+use seedlog_client::{groups, queues};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::{Consumer, Offsets, TopicPartition};
 use serde_json::{json, Value};
@@ -36,6 +36,9 @@ pub struct Reset {
     /// Reset only this partition.
     #[arg(long, short = 'p', requires = "topics")]
     partition: Option<i32>,
+    /// If the group does not exist, create a share group and not a consumer group.
+    #[arg(long)]
+    share: bool,
     /// Apply the reset instead of only printing it.
     #[arg(long)]
     execute: bool,
@@ -55,10 +58,12 @@ pub fn has_members(name: &str) -> CommandError {
 pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
     let client = &mut options.target.connect()?;
     let name = &find_group(client, &options.name)?;
-    if groups::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
-        return Err(has_members(name));
-    }
-    let committed = groups::committed_by(client, name)?;
+    let is_share = is_share_group(client, name, options.share)?;
+    let committed = if is_share {
+        queues::starts(&queues::queues_of(client, name)?)
+    } else {
+        groups::committed_by(client, name)?
+    };
     let topics: BTreeSet<&String> = if options.topics.is_empty() {
         committed.keys().map(|it| &it.topic).collect()
     } else {
@@ -75,13 +80,48 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
         )));
     }
     if options.execute {
-        let request = Consumer::new(name, None).commit_request(&planned, |_| None);
-        groups::commit(client, request, None).map_err(|failure| match failure.code() {
+        let outcome = if is_share {
+            queues::reset(client, name, &planned)
+        } else {
+            groups::commit(
+                client,
+                Consumer::new(name, None).commit_request(&planned, |_| None),
+                None,
+            )
+        };
+        outcome.map_err(|failure| match failure.code() {
             // A member has joined since the check above.
-            ErrorCode::UnknownMemberId => has_members(name),
+            ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup => has_members(name),
             _ => failure.into(),
         })?;
     }
+    print_plan(name, &committed, &planned, options.execute, output)
+}
+
+/// Whether the reset is that of a share group. Fails if the group has members.
+fn is_share_group(
+    client: &mut Client,
+    name: &str,
+    wants_share: bool,
+) -> Result<bool, CommandError> {
+    match groups::describe_one(client, name, false)? {
+        Some(group) if !group.members.is_empty() => Err(has_members(name)),
+        Some(group) if group.protocol == queues::SHARE => Ok(true),
+        Some(_) if wants_share => Err(CommandError::failed(format!(
+            "{} is a consumer group, and not a share group",
+            escape::name(name)
+        ))),
+        _ => Ok(wants_share),
+    }
+}
+
+fn print_plan(
+    name: &str,
+    committed: &Offsets,
+    planned: &Offsets,
+    is_executed: bool,
+    output: Output,
+) -> Result<(), CommandError> {
     let rows = (planned.iter()).map(|(it, after)| (&it.topic, it.index, committed.get(it), after));
     match output {
         Output::Json => {
@@ -90,7 +130,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
             });
             let offsets = Value::from_iter(rows);
             return print_json(
-                &json!({"group": name, "executed": options.execute, "offsets": offsets}),
+                &json!({"group": name, "executed": is_executed, "offsets": offsets}),
             );
         }
         Output::Terminal => {
@@ -110,7 +150,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
             }
         }
     }
-    if options.execute {
+    if is_executed {
         print_line(&format!("reset {}", escape::name(name)))
     } else {
         print_line("nothing was changed; --execute does it")

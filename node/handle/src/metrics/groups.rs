@@ -1,4 +1,4 @@
-//! The `seedlog_group_*` metrics, for the consumer groups that this broker coordinates.
+//! The `seedlog_group_*` metrics, for the consumer groups and share groups that this broker coordinates.
 //!
 //! Each scrape sends Kafka requests to a shard, and nothing is cached. It never sends FindCoordinator, which would
 //! create `__consumer_offsets`.
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use seedlog_base::logging::escape;
 use seedlog_client::groups::lag;
+use seedlog_client::queues::{self, SHARE};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use tokio::sync::mpsc::UnboundedSender;
@@ -39,7 +40,7 @@ pub enum ScrapeError {
     UnexpectedResponse(&'static str),
 }
 
-/// A group's committed offset in one partition.
+/// A group's committed offset in one partition. For a queue, that is the number of offsets that are done.
 #[derive(Debug)]
 pub struct Commit {
     pub partition: Partition,
@@ -56,6 +57,8 @@ pub struct GroupReport {
     pub state: String,
     pub members: usize,
     pub commits: Vec<Commit>,
+    /// The open offsets of a share group.
+    pub open: Option<i64>,
 }
 
 impl GroupReport {
@@ -206,6 +209,65 @@ impl Broker<'_> {
         Ok(found)
     }
 
+    fn consumer_groups(&self, groups: &[ListedGroup]) -> Result<Vec<GroupReport>, ScrapeError> {
+        let (members, mut commits) = (self.members(groups)?, self.committed(groups)?);
+        let each = groups.iter().map(|it| GroupReport {
+            id: it.group_id.clone(),
+            protocol: it.group_type.clone(),
+            state: it.state.clone(),
+            members: members.get(&it.group_id).copied().unwrap_or(0),
+            commits: commits.remove(&it.group_id).unwrap_or_default(),
+            open: None,
+        });
+        Ok(each.collect())
+    }
+
+    fn share_groups(&self, groups: &[ListedGroup]) -> Result<Vec<GroupReport>, ScrapeError> {
+        let ids = Vec::from_iter(groups.iter().map(|it| it.group_id.clone()));
+        let responses = (
+            self.call(queues::queues_request(&ids, false))?,
+            self.call(queues::describe_request(ids))?,
+        );
+        let (Response::DescribeShareGroupOffsets(offsets), Response::ShareGroupDescribe(described)) =
+            responses
+        else {
+            return Err(ScrapeError::UnexpectedResponse(
+                "a request to describe share groups",
+            ));
+        };
+        let mut reports = Vec::new();
+        for group in described
+            .groups
+            .into_iter()
+            .filter(|it| it.error != ErrorCode::GroupIdNotFound)
+        {
+            check(group.error)?;
+            let all = offsets
+                .groups
+                .iter()
+                .find(|it| it.group_id == group.group_id)
+                .map(queues::queues_in);
+            let all = all
+                .transpose()
+                .map_err(|it| ScrapeError::Broker(it.code()))?
+                .unwrap_or_default();
+            let commits = all.iter().map(|(key, it)| Commit {
+                partition: (key.topic.clone(), key.index),
+                offset: queues::done(it),
+                end: None,
+            });
+            reports.push(GroupReport {
+                id: group.group_id,
+                protocol: SHARE.into(),
+                state: group.state,
+                members: group.members.len(),
+                commits: commits.collect(),
+                open: Some(all.values().map(|it| it.open).sum()),
+            });
+        }
+        Ok(reports)
+    }
+
     fn high_watermarks(&self, partitions: BTreeSet<Partition>) -> BTreeMap<Partition, i64> {
         let responses = self.send_query(|it| Query::HighWatermarks(Vec::from_iter(partitions), it));
         std::iter::from_fn(|| responses.recv_timeout(LEADER_TIMEOUT).ok()).collect()
@@ -215,15 +277,15 @@ impl Broker<'_> {
 /// Describes the groups that this broker coordinates, through this shard. Only one call may run at a time.
 pub fn collect(shard: &UnboundedSender<Event>) -> Result<Vec<GroupReport>, ScrapeError> {
     let (broker, mut reports) = (Broker(shard), Vec::new());
-    for groups in broker.groups()?.chunks(GROUPS_AT_ONCE) {
-        let (members, mut commits) = (broker.members(groups)?, broker.committed(groups)?);
-        reports.extend(groups.iter().map(|it| GroupReport {
-            id: it.group_id.clone(),
-            protocol: it.group_type.clone(),
-            state: it.state.clone(),
-            members: members.get(&it.group_id).copied().unwrap_or(0),
-            commits: commits.remove(&it.group_id).unwrap_or_default(),
-        }));
+    let (shared, others): (Vec<_>, Vec<_>) = broker
+        .groups()?
+        .into_iter()
+        .partition(|it| it.group_type == SHARE);
+    for groups in others.chunks(GROUPS_AT_ONCE) {
+        reports.extend(broker.consumer_groups(groups)?);
+    }
+    for groups in shared.chunks(GROUPS_AT_ONCE) {
+        reports.extend(broker.share_groups(groups)?);
     }
     let commits = reports.iter().flat_map(|it| &it.commits);
     let ends = broker.high_watermarks(commits.map(|it| it.partition.clone()).collect());
@@ -286,6 +348,16 @@ impl GroupSeries {
             "The sum of the group's committed offsets",
             sums,
         )?;
+        let open = groups().filter_map(|(id, it)| Some((id, it.open?)));
+        page.gauges(
+            "seedlog_group_open_offsets",
+            "The offsets that a share group has been delivered, and is not done with",
+            open,
+        )?;
+        self.write_partitions(page)
+    }
+
+    fn write_partitions(&self, page: &mut Page) -> fmt::Result {
         let commits = || {
             let all = self
                 .groups

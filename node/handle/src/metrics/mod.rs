@@ -10,6 +10,7 @@ pub mod lag_watch;
 pub mod options;
 pub mod page;
 pub mod process;
+mod queues;
 pub mod report;
 pub mod requests;
 pub mod scrape;

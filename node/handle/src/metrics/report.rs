@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use seedlog_base::logging::quorum::Heartbeats;
-use seedlog_core::contract::JournalReport;
+use seedlog_core::contract::{JournalReport, QueueReport};
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::{Image, PartitionState};
 use seedlog_core::partition::Replica;
@@ -71,6 +71,7 @@ pub struct ShardReport {
     pub oldest_sync_ms: u64,
     pub rebalances: u64,
     pub transactions: TransactionCounts,
+    pub queues: QueueReport,
     pub replicas: ReplicasReport,
 }
 
@@ -239,6 +240,7 @@ impl ShardReport {
             oldest_sync_ms: counters.syncs.oldest_ms(now.mono),
             rebalances: counters.rebalances,
             transactions: counters.transactions,
+            queues: shard.queues(),
             replicas: ReplicasReport::new(shard, image, &counters.requests, limits, now),
         })
     }

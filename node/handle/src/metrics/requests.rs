@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use seedlog_core::api::table::{FETCH, PRODUCE};
-use seedlog_core::api::{FetchResponse, ProduceRequest, Request, Response, TopicRef};
+use seedlog_core::api::{
+    FetchResponse, ProduceRequest, Request, Response, ShareFetchResponse, TopicRef,
+};
 use seedlog_core::batch::{parse_bare_header, parse_header};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{ConnId, RequestId, Uuid};
@@ -212,6 +214,7 @@ impl RequestMetrics {
         });
         match response {
             Response::Fetch(it) => self.count_fetched(it, image),
+            Response::ShareFetch(it) => self.count_acquired(it, image),
             Response::Produce(it) if has_errors => {
                 let mut accepted = BTreeSet::new();
                 for topic in &it.topics {
@@ -263,6 +266,24 @@ impl RequestMetrics {
                 .flatten()
             {
                 self.count(id, image, traffic);
+            }
+        }
+    }
+
+    /// A batch is sent whole, but only its acquired records count as delivered.
+    fn count_acquired(&mut self, response: &ShareFetchResponse, image: &Image) {
+        for topic in &response.topics {
+            for it in topic.partitions.iter().filter(|it| !it.acquired.is_empty()) {
+                let records = it
+                    .acquired
+                    .iter()
+                    .map(|it| it.last_offset.abs_diff(it.first_offset) + 1);
+                let traffic = Traffic {
+                    bytes_out: it.bytes() as u64,
+                    records_out: records.sum(),
+                    ..Traffic::default()
+                };
+                self.count(topic.topic_id, image, traffic);
             }
         }
     }

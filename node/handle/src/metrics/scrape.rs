@@ -20,6 +20,7 @@ use crate::metrics::groups::{self, GroupReport, GroupSeries};
 use crate::metrics::options::{Detail, SeriesLimits};
 use crate::metrics::page::Page;
 use crate::metrics::process::{write_log, write_process};
+use crate::metrics::queues;
 use crate::metrics::report::{PartitionReport, ReplicasReport, ShardReport};
 use crate::metrics::requests::{RequestCounts, Traffic};
 use crate::metrics::syncs::{SyncCounts, KINDS};
@@ -172,6 +173,10 @@ impl Collector for Scrape {
             self.write_syncs(page)?;
             self.write_replicas(page)?;
             self.write_transactions(page)?;
+            queues::write(
+                &Vec::from_iter(self.shards.iter().map(|it| it.queues)),
+                page,
+            )?;
         }
         self.groups.write(page)
     }

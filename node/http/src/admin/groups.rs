@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_client::error::{check_response, first_error};
 use seedlog_client::groups::committed_in;
 use seedlog_client::position::Position;
-use seedlog_client::response;
+use seedlog_client::{queues, response};
 use seedlog_core::api::AclOperation::{Delete, Read};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -73,6 +73,36 @@ pub async fn delete(call: &mut Call) -> Result<Reply, ApiError> {
         .await
         .map_err(needs(Delete, AclResourceType::Group, &group))?;
     Ok(reply::no_content())
+}
+
+/// Returns where each queue starts, or `None` if there is no such share group.
+async fn queue_starts(client: &Client, group: &String) -> Result<Option<Offsets>, ApiError> {
+    let described = client
+        .call_coordinator(group, queues::describe_request(vec![group.clone()]))
+        .await?;
+    if queues::is_of_other_type(first_error(&described)) {
+        return Ok(None);
+    }
+    let response = client
+        .call_coordinator(group, queues::queues_request([group], false))
+        .await?;
+    let found = response!(DescribeShareGroupOffsets, response).groups.pop();
+    Ok(Some(queues::starts(&queues::queues_in(
+        &found.unwrap_or_default(),
+    )?)))
+}
+
+async fn reset_queues(client: &Client, group: &str, starts: &Offsets) -> Result<(), ApiError> {
+    let response = client
+        .call_coordinator(group, queues::reset_request(group, starts))
+        .await?;
+    check_response(&response, &format!("group {group}")).map_err(|error| match error.code() {
+        ErrorCode::NonEmptyGroup => has_members(group),
+        ErrorCode::GroupAuthorizationFailed => {
+            needs(Read, AclResourceType::Group, group)(error.into())
+        }
+        _ => error.into(),
+    })
 }
 
 async fn committed(client: &Client, group: &String) -> Result<Offsets, ApiError> {
@@ -167,8 +197,11 @@ pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
         ));
     }
     let (client, group) = (&call.client, &body.consumer_group_id);
-    let committed = committed(client, group).await;
-    let committed = committed.map_err(needs(Read, AclResourceType::Group, group))?;
+    let denied = needs(Read, AclResourceType::Group, group);
+    let (is_share, committed) = match queue_starts(client, group).await.map_err(&denied)? {
+        Some(starts) => (true, starts),
+        None => (false, committed(client, group).await.map_err(&denied)?),
+    };
     let mut planned = Vec::new();
     for (topic, positions) in positions(client, &body, &committed).await? {
         let of_topic = plan(client, &topic, &positions).await;
@@ -181,7 +214,11 @@ pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
     }
     if body.validate_only != Some(true) {
         let offsets = planned.iter().map(|(key, it)| (key.clone(), it.after));
-        commit(client, group, &offsets.collect()).await?;
+        if is_share {
+            reset_queues(client, group, &offsets.collect()).await?;
+        } else {
+            commit(client, group, &offsets.collect()).await?;
+        }
     }
     let each = planned.iter().map(|(key, it)| {
         json!({

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::cluster::{Partitions, TopicPartition};
 use seedlog_client::groups::{committed_in, lag, Described};
+use seedlog_client::queues::{self, Queues};
 use seedlog_client::response;
 use seedlog_client::topics::{Isolation, LATEST};
 use seedlog_core::api::*;
@@ -19,8 +20,9 @@ use crate::error::{check, ApiError};
 struct Group {
     described: Described,
     coordinator: NodeId,
-    /// `None` if the coordinator has not returned the committed offsets.
+    /// `None` if the coordinator has not returned the committed offsets. See [`queues::done`] for a share group.
     committed: Option<Offsets>,
+    queues: Queues,
 }
 
 impl Group {
@@ -83,7 +85,7 @@ async fn describe(
         operations: false,
         why,
     };
-    let (mut found, mut classic) = (Vec::<Described>::new(), Vec::new());
+    let (mut found, mut classic, mut others) = (Vec::<Described>::new(), Vec::new(), Vec::new());
     for it in ask!(survey, node, ConsumerGroupDescribe, request).groups {
         if it.error == ErrorCode::GroupIdNotFound {
             classic.push(it.group_id);
@@ -98,14 +100,62 @@ async fn describe(
             ..Default::default()
         };
         for it in ask!(survey, node, DescribeGroups, request).groups {
-            if it.error != ErrorCode::GroupIdNotFound
-                && succeeds(it.error, &it.group_id)
-                && it.state != "Dead"
-            {
+            if it.error == ErrorCode::GroupIdNotFound {
+                others.push(it.group_id);
+            } else if succeeds(it.error, &it.group_id) && it.state != "Dead" {
                 found.push(it.into());
             }
         }
     }
+    let mut groups = with_offsets(survey, node, found).await?;
+    groups.extend(share_groups(survey, node, others).await?);
+    Ok(groups)
+}
+
+async fn share_groups(
+    survey: &Survey<'_>,
+    node: NodeId,
+    ids: Vec<String>,
+) -> Result<Vec<Group>, ApiError> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut found = response!(
+        ShareGroupDescribe,
+        survey.ask(node, queues::describe_request(ids)).await?
+    )
+    .groups;
+    found.retain(|it| {
+        !queues::is_of_other_type(it.error)
+            && survey
+                .note("groups", check(it.error, &format!("group {}", it.group_id)))
+                .is_some()
+    });
+    if found.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = queues::queues_request(found.iter().map(|it| &it.group_id), false);
+    let fetched = response!(DescribeShareGroupOffsets, survey.ask(node, request).await?).groups;
+    let groups = found.into_iter().map(|described| {
+        let own = fetched.iter().find(|it| it.group_id == described.group_id);
+        let all = own
+            .and_then(|it| survey.note("offsets", queues::queues_in(it).map_err(ApiError::from)));
+        Group {
+            committed: all.as_ref().map(queues::progress),
+            queues: all.unwrap_or_default(),
+            coordinator: node,
+            described: described.into(),
+        }
+    });
+    Ok(groups.collect())
+}
+
+/// Adds the committed offsets to consumer groups.
+async fn with_offsets(
+    survey: &Survey<'_>,
+    node: NodeId,
+    found: Vec<Described>,
+) -> Result<Vec<Group>, ApiError> {
     if found.is_empty() {
         return Ok(Vec::new());
     }
@@ -118,6 +168,7 @@ async fn describe(
             .map(|it| committed_in(it, &described.id));
         Group {
             committed: committed.and_then(|it| survey.note("offsets", it.map_err(ApiError::from))),
+            queues: Queues::new(),
             coordinator: node,
             described,
         }
@@ -191,10 +242,13 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
     };
     let ends = ends(survey, &groups, survey.partitions(None).await?).await;
     let members = &group.described.members;
-    let owners = members.iter().enumerate();
-    let owners = BTreeMap::from_iter(
-        owners.flat_map(|(nth, it)| it.owned.iter().map(move |key| (key, nth))),
-    );
+    let mut owners = BTreeMap::<_, Vec<_>>::new();
+    for (nth, member) in members.iter().enumerate() {
+        member
+            .owned
+            .iter()
+            .for_each(|key| owners.entry(key).or_default().push(nth));
+    }
     let partitions = group.partitions().into_iter().map(|key| {
         let committed = group.committed.as_ref().and_then(|it| it.get(key));
         let end = ends.get(key);
@@ -204,7 +258,10 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
             "committed": offset_json(committed),
             "end": offset_json(end),
             "lag": committed.zip(end).map(|(committed, end)| lag(*committed, *end)),
-            "owner": owners.get(key),
+            "owner": owners.get(key).and_then(|it| it.last()),
+            "owners": owners.get(key).unwrap_or(&Vec::new()),
+            "start": offset_json(group.queues.get(key).map(|it| &it.start_offset)),
+            "open": group.queues.get(key).map(|it| it.open),
         })
     });
     let members = members.iter().map(|it| {

@@ -143,6 +143,9 @@ pub(super) fn describe_marker(header: &BatchHeader, batch: &[u8]) -> String {
 fn decoded(topic: &str, key: &[u8], value: Option<&[u8]>) -> Option<String> {
     match topic {
         OFFSETS_TOPIC => {
+            if let Ok(record) = group::ShareRecord::decode(key, value) {
+                return Some(record.to_string());
+            }
             let group::Record { group, change } = group::Record::decode(key, value).ok()?;
             Some(format!("group={group:?} {change:?}"))
         }

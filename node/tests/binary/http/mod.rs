@@ -5,6 +5,7 @@ mod admin;
 mod consumers;
 mod forms;
 mod produce;
+mod queues;
 mod search;
 mod tail;
 mod web;

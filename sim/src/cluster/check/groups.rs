@@ -11,6 +11,7 @@ use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
 use super::monitor::Monitor;
+use super::queues::is_share_key;
 use super::versions::Versions;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{is_commit_marker, records_in};
@@ -78,12 +79,15 @@ pub struct StoredGroups {
     ends: BTreeMap<PartitionId, i64>,
 }
 
-/// Decodes the records in a data batch of `__consumer_offsets`.
+/// Decodes the records of consumer groups in a data batch of `__consumer_offsets`.
 pub fn group_records(header: &BatchHeader, body: &Bytes) -> Result<Vec<group::Record>, Violation> {
-    let decoded = records_in(header, body)?.into_iter().map(|it| {
-        let record = group::Record::decode(&it.key.unwrap_or_default(), it.value.as_deref());
-        record.map_err(|it| ("garbled", it.0.to_string()))
-    });
+    let all = records_in(header, body)?.into_iter();
+    let decoded = all
+        .filter(|it| !it.key.as_deref().is_some_and(is_share_key))
+        .map(|it| {
+            let record = group::Record::decode(&it.key.unwrap_or_default(), it.value.as_deref());
+            record.map_err(|it| ("garbled", it.0.to_string()))
+        });
     decoded.collect()
 }
 

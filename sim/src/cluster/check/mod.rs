@@ -17,6 +17,7 @@ mod flush;
 pub mod groups;
 pub mod monitor;
 pub mod promises;
+pub mod queues;
 pub mod responses;
 pub mod restart;
 mod retention;

@@ -33,6 +33,7 @@ pub fn is_retriable(key: i16, error: ErrorCode) -> bool {
         Some(Produce(_) | WriteTxnMarkers(_)) => [OF_LEADERS, &[NotEnoughReplicas]],
         Some(Fetch(_) | ListOffsets(_) | OffsetForLeaderEpoch(_)) => [OF_LEADERS, OF_READS],
         Some(DeleteRecords(_) | DescribeProducers(_)) => [OF_LEADERS, &[OffsetNotAvailable]],
+        Some(ShareFetch(_) | ShareAcknowledge(_)) => [OF_LEADERS, &[]],
         Some(FindCoordinator(_)) => [&[CoordinatorNotAvailable], &[]],
         Some(OffsetCommit(_) | TxnOffsetCommit(_) | OffsetDelete(_) | AddPartitionsToTxn(_)) => {
             [OF_COORDINATORS, &[UnknownTopicOrPartition]]
@@ -40,7 +41,8 @@ pub fn is_retriable(key: i16, error: ErrorCode) -> bool {
         Some(
             JoinGroup(_) | SyncGroup(_) | Heartbeat(_) | LeaveGroup(_) | ConsumerGroupHeartbeat(_) | OffsetFetch(_)
             | DeleteGroups(_) | DescribeGroups(_) | ConsumerGroupDescribe(_) | ListGroups(_) | InitProducerId(_)
-            | AddOffsetsToTxn(_) | EndTxn(_) | DescribeTransactions(_) | ListTransactions(_)
+            | AddOffsetsToTxn(_) | EndTxn(_) | DescribeTransactions(_) | ListTransactions(_) | ShareGroupHeartbeat(_)
+            | ShareGroupDescribe(_) | DescribeShareGroupOffsets(_) | AlterShareGroupOffsets(_) | DeleteShareGroupOffsets(_)
         ) => [OF_COORDINATORS, &[]],
         // Some brokers may not be registered yet.
         Some(CreateTopics(_) | CreatePartitions(_)) => {

@@ -19,6 +19,7 @@ mod pipeliner;
 pub mod probes;
 mod produce_command;
 mod producer;
+mod queues;
 mod rescuer;
 mod roster;
 mod sasl;

@@ -3,11 +3,12 @@
 use seedlog_core::api::*;
 use seedlog_core::batch::into_transactional;
 use seedlog_core::ids::NodeId;
+use seedlog_core::message;
 use seedlog_net::consumer::topic_ref;
 use seedlog_net::records::{self, Record};
 
 use super::context::Context;
-use crate::cluster::history::tenancy::{GROUPS, PASSING, TAG, TRANSACTIONAL_IDS};
+use crate::cluster::history::tenancy::{GROUPS, HIDDEN, PASSING, TAG, TRANSACTIONAL_IDS};
 
 /// A name that no user, group member or feature has.
 const NOBODY: &str = "nobody";
@@ -111,6 +112,12 @@ pub fn probe(key: i16, topic: &str, group: &str, cx: &mut Context) -> Option<Req
     let mut request = Request::empty(key)?;
     match &mut request {
         Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => return None,
+        // This probe would let the brokers load queues before all have their groups' configs.
+        Request::AlterShareGroupOffsets(_)
+            if cx.plan.workload.queues.is_some() && !cx.history.queues.is_set_up =>
+        {
+            return None
+        }
         Request::Produce(_) => request = produce(topic_ref(topic), cx),
         Request::Fetch(it) => *it = fetch(topic_ref(topic), 0, 0),
         Request::CreateTopics(_) => request = new_topic(topic, topic != PASSING),
@@ -121,6 +128,7 @@ pub fn probe(key: i16, topic: &str, group: &str, cx: &mut Context) -> Option<Req
         other => {
             name_topic(other, topic, cx.draw.chance(1, 3));
             name_group(other, group, topic, cx.draw.chance(1, 3));
+            name_queue(other, group, topic, cx);
             make_harmless(other);
         }
     }
@@ -239,6 +247,53 @@ fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) 
                 name: topic.into(),
                 partitions: vec![PartitionIndex { index: 0 }],
             });
+        }
+        _ => {}
+    }
+}
+
+/// Puts the group and the topic into a request about share groups. None creates such a group.
+fn name_queue(request: &mut Request, group: &str, topic: &str, cx: &Context) {
+    let (id, name) = (group.to_string(), topic.to_string());
+    let topic_id = cx.history.metadata.partition(topic, 0).topic;
+    // A request by id cannot name a topic that does not exist. Whoever knows an id may learn whether it exists.
+    let known = (!topic_id.is_zero() && topic != HIDDEN).then(|| {
+        message!(ShareTopic {
+            topic_id,
+            partitions: vec![Default::default()]
+        })
+    });
+    let sender = (Some(id.clone()), Some(NOBODY.into()));
+    match request {
+        Request::ShareGroupHeartbeat(it) => {
+            (it.group_id, it.member_id, it.member_epoch) = (id, NOBODY.into(), 1);
+            it.topic_names = Some(vec![name]);
+        }
+        Request::ShareGroupDescribe(it) => it.groups = vec![id],
+        Request::ShareFetch(it) => {
+            (it.group_id, it.member_id) = sender;
+            it.topics.extend(known);
+        }
+        Request::ShareAcknowledge(it) => {
+            (it.group_id, it.member_id) = sender;
+            (it.session_epoch, it.topics) = (1, Vec::from_iter(known));
+        }
+        Request::DescribeShareGroupOffsets(it) => {
+            let topics = Some(vec![message!(ShareTopicQuery {
+                name,
+                partitions: vec![0]
+            })]);
+            it.groups.push(message!(ShareOffsetsQuery {
+                group_id: id,
+                topics
+            }));
+        }
+        Request::AlterShareGroupOffsets(it) => {
+            let partitions = vec![message!(SharePartitionReset { index: 99 })];
+            (it.group_id, it.topics) = (id, vec![message!(ShareTopicReset { name, partitions })]);
+        }
+        Request::DeleteShareGroupOffsets(it) => {
+            (it.group_id, it.topics) = (id, vec![message!(ShareTopicToDelete { name })])
         }
         _ => {}
     }

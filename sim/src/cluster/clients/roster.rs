@@ -6,7 +6,7 @@ use super::mixed::{
 };
 use super::*;
 use crate::cluster::history::drills::{MEMBER_GROUPS, SLOTS};
-use crate::cluster::scenario::workload::{IMPORTED, TABLE, UNSYNCED, WINDOWED};
+use crate::cluster::scenario::workload::{IMPORTED, QUEUE_GROUPS, TABLE, UNSYNCED, WINDOWED};
 
 #[derive(Default)]
 struct Roster(Vec<Client>);
@@ -225,6 +225,22 @@ impl Roster {
             1,
         );
     }
+
+    fn add_queues(&mut self, plan: &Plan) {
+        let Some(it) = plan.workload.queues else {
+            return;
+        };
+        self.add("queue operator", queues::QueueOperator::new(it), 2);
+        for group in QUEUE_GROUPS {
+            for nth in 0..it.workers {
+                self.add(
+                    &format!("{group}/{nth}"),
+                    queues::Worker::new(it, group, nth),
+                    1,
+                );
+            }
+        }
+    }
 }
 
 impl Client {
@@ -235,6 +251,7 @@ impl Client {
         roster.add_mixed(plan);
         roster.add_groups(plan);
         roster.add_features(plan);
+        roster.add_queues(plan);
         roster.0
     }
 

@@ -20,6 +20,10 @@ pub struct Upgrader {
 /// Returns the lowest level at which the other clients and the faults of this plan can work.
 fn lowest_level(cx: &Context) -> u64 {
     let plan = cx.plan;
+    // Once a member has joined, the controller itself must refuse a lower level.
+    if plan.workload.queues.is_some() && !cx.history.queues.has_joined {
+        return 7;
+    }
     if plan.timeouts > 0 {
         return 6;
     }

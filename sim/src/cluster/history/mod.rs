@@ -8,6 +8,7 @@ pub mod ndjson;
 pub mod outcomes;
 mod phase;
 pub mod proxy;
+pub mod queues;
 pub mod tenancy;
 
 pub mod transactions;
@@ -29,6 +30,7 @@ use super::history::groups::Group;
 use super::history::metadata::Metadata;
 use super::history::outcomes::{Outcomes, Written};
 use super::history::proxy::Proxy;
+use super::history::queues::Queues;
 use super::history::tenancy::Tenancy;
 use super::report::facts::{Contradicted, Fact};
 use super::report::findings::{require, Verdict, Violation};
@@ -159,6 +161,7 @@ pub struct History {
     pub groups: BTreeMap<String, Group>,
     pub outcomes: Outcomes,
     pub proxy: Proxy,
+    pub queues: Queues,
     pub tenancy: Tenancy,
     pub metadata: Metadata,
     pub drills: Drills,

@@ -152,6 +152,32 @@ const HTTP_FLOORS: &[(&str, u64)] = &[
     ("produce-command-acknowledged", 250),
     ("produce-command-refused", 5),
 ];
+/// The floors of forty seeds with queues.
+const QUEUE_FLOORS: &[(&str, u64)] = &[
+    ("delay-saves", 8),
+    ("lock-closed", 80),
+    ("lock-released", 300),
+    ("lock-timed-out", 10),
+    ("next-queue-commit", 8),
+    ("next-save", 8),
+    ("queue-accepted", 12_000),
+    ("queue-at-lock-limit", 300),
+    ("queue-deleted", 10),
+    ("queue-delivered", 15_000),
+    ("queue-exhausted", 150),
+    ("queue-fetch-parked", 400),
+    ("queue-gap", 400),
+    ("queue-not-holder", 500),
+    ("queue-passed-aborted", 150),
+    ("queue-passed-compacted", 2_500),
+    ("queue-passed-deleted", 2_500),
+    ("queue-passed-marker", 400),
+    ("queue-redelivered", 600),
+    ("queue-rejected", 250),
+    ("queue-renewed", 100),
+    ("queue-reset", 3),
+    ("queue-taken-over", 60),
+];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 5] = [
     ListTransactionsRequest::API.key,
@@ -187,7 +213,8 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
         security_floors().map(|(name, floor)| (name, floor * (count("with-security") / 40)));
     let mut short = short_of(floors.chain(of_security).chain(rare), counters);
     short.extend(too_few_transactions(counters));
-    short.extend(too_few_http(counters));
+    short.extend(too_few_with("with-http", 8, HTTP_FLOORS, counters));
+    short.extend(too_few_with("with-queues", 40, QUEUE_FLOORS, counters));
     let retriable = count("retriable-error");
     let responses = count("response-under-faults");
     if retriable * RETRIABLE_ONE_IN > responses {
@@ -208,12 +235,18 @@ fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     short_of(floors.chain(rare), counters)
 }
 
-/// Returns a line for each counter that is below its floor for the seeds with the HTTP API's producer.
-fn too_few_http(counters: &BTreeMap<&str, u64>) -> Vec<String> {
-    let seeds = counters.get("with-http").copied().unwrap_or(0);
-    let floors = HTTP_FLOORS.iter();
-    let floors = floors.map(|(name, floor)| (*name, floor * (seeds / 8)));
-    short_of(floors, counters)
+/// Returns a line for each counter that is below its floor for the seeds with a feature. `floors` count for `per` seeds.
+fn too_few_with(
+    feature: &str,
+    per: u64,
+    floors: &[(&'static str, u64)],
+    counters: &BTreeMap<&str, u64>,
+) -> Vec<String> {
+    let times = counters.get(feature).copied().unwrap_or(0) / per;
+    short_of(
+        floors.iter().map(|(name, floor)| (*name, floor * times)),
+        counters,
+    )
 }
 
 fn short_of(

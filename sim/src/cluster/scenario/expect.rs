@@ -5,7 +5,7 @@ use std::fmt;
 use crate::cluster::report::findings::Findings;
 
 /// The counts that an `expect` line can bound.
-pub const COUNTS: [&str; 31] = [
+pub const COUNTS: [&str; 39] = [
     "acknowledged",
     "read-back",
     "deleted",
@@ -37,6 +37,14 @@ pub const COUNTS: [&str; 31] = [
     "http-late",
     "http-repeated",
     "http-restarted",
+    "queue-delivered",
+    "queue-redelivered",
+    "queue-accepted",
+    "queue-rejected",
+    "queue-exhausted",
+    "queue-taken-over",
+    "queue-reset",
+    "lock-timed-out",
 ];
 
 pub const COMPARISONS: [&str; 3] = [">=", "<=", "="];

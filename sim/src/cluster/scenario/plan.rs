@@ -12,13 +12,17 @@ pub const UNTIL_END: u64 = u32::MAX as u64;
 /// The latest time at which the faults of a run end.
 pub const DURATION_MAX_MS: u64 = 600_000;
 
-pub const FEATURE_COUNTERS: [&str; 6] = [
+pub const FEATURE_COUNTERS: [&str; 10] = [
     "with-transactions",
     "with-security",
     "with-http",
     "with-transactions-security",
     "with-transactions-http",
     "with-security-http",
+    "with-queues",
+    "with-transactions-queues",
+    "with-security-queues",
+    "with-http-queues",
 ];
 
 macro_rules! named {
@@ -130,11 +134,13 @@ named! {
         DelayTransactions = "delay-transactions",
         /// Every grant that the target sends to a partition's leader is delayed, so that markers overtake it.
         DelayGrants = "delay-grants",
+        /// The saves of queues and their responses, to or from the target, are delayed and repeated.
+        DelaySaves = "delay-saves",
     }
 }
 
 impl Kind {
-    /// The kinds that need no transactions. Seeds draw from this list, so changing it changes every seed's plan.
+    /// The kinds that need no feature. Seeds draw from this list, so changing it changes every seed's plan.
     pub const GENERAL: &[Kind] = Kind::ALL.split_at(Kind::HoldRequest as usize).0;
 
     pub fn loses_directory(self) -> bool {
@@ -167,11 +173,13 @@ named! {
         Prepares = "next-prepare",
         Marks = "next-marker",
         WritesUnreplicated = "next-unreplicated-write",
+        SendsSave = "next-save",
+        StoresQueue = "next-queue-commit",
     }
 }
 
 impl Cue {
-    /// The cues that need no transactions. See [`Kind::GENERAL`].
+    /// The cues that need no feature. See [`Kind::GENERAL`].
     pub const GENERAL: &[Cue] = Cue::ALL.split_at(Cue::Adds as usize).0;
 }
 
@@ -231,10 +239,18 @@ impl Fault {
         }
     }
 
-    /// Whether the fault would have no effect in a run without transactions.
-    pub fn needs_transactions(&self) -> bool {
-        !Kind::GENERAL.contains(&self.kind)
-            || matches!(self.target, Target::Next(cue) if !Cue::GENERAL.contains(&cue))
+    /// The features without which the fault would have no effect.
+    pub fn needed_features(&self) -> impl Iterator<Item = &'static str> {
+        let of_kind = match self.kind {
+            Kind::DelaySaves => Some("queues"),
+            kind => (!Kind::GENERAL.contains(&kind)).then_some("transactions"),
+        };
+        let of_cue = match self.target {
+            Target::Next(Cue::SendsSave | Cue::StoresQueue) => Some("queues"),
+            Target::Next(cue) if !Cue::GENERAL.contains(&cue) => Some("transactions"),
+            _ => None,
+        };
+        of_kind.into_iter().chain(of_cue)
     }
 }
 
@@ -420,7 +436,7 @@ impl Plan {
     }
 
     /// The names that [`Plan::has_feature`] knows.
-    pub const FEATURES: [&str; 3] = ["transactions", "security", "http"];
+    pub const FEATURES: [&str; 4] = ["transactions", "security", "http", "queues"];
 
     /// Whether the plan has the feature of this name.
     pub fn has_feature(&self, name: &str) -> bool {
@@ -428,6 +444,7 @@ impl Plan {
             "transactions" => self.has_transactions(),
             "security" => self.security > 0,
             "http" => self.workload.http.is_some(),
+            "queues" => self.workload.queues.is_some(),
             _ => false,
         }
     }

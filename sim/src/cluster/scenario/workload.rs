@@ -52,6 +52,10 @@ pub const TRANSACTION_GROUPS: [&str; 3] = ["writers", "copiers", "classic-copier
 /// The session timeout of the copiers and the members, unless a scenario declares groups.
 pub const SHORT_SESSION_MS: u64 = 1_000;
 
+/// The share groups. Only the second has `read_committed`.
+pub const QUEUE_GROUPS: [&str; 2] = ["workers", COMMITTED_QUEUE];
+pub const COMMITTED_QUEUE: &str = "committed-workers";
+
 /// A key of a `with` line, its field, and the lowest and the highest value.
 pub type Setting<'a> = (&'static str, &'a mut u64, u64, u64);
 
@@ -82,6 +86,43 @@ impl HttpPlan {
             ("connections", &mut self.connections, 1, 8),
             ("timeout_ms", &mut self.timeout_ms, 400, 30_000),
             ("restart_ms", &mut self.restart_ms, 0, 60_000),
+        ]
+    }
+}
+
+/// The settings of the line `with queues`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QueuesPlan {
+    /// The number of workers in each share group.
+    pub workers: u64,
+    /// The groups' `share.partition.max.record.locks`, `share.record.lock.duration.ms` and `share.delivery.count.limit`.
+    pub locks: u64,
+    pub lock_ms: u64,
+    pub deliveries: u64,
+    /// If 0, workers accept every record.
+    pub misbehaves: u64,
+    /// If 1, an operator resets and deletes queues.
+    pub resets: u64,
+}
+
+impl QueuesPlan {
+    pub const DEFAULT: QueuesPlan = QueuesPlan {
+        workers: 3,
+        locks: 200,
+        lock_ms: 1_000,
+        deliveries: 5,
+        misbehaves: 1,
+        resets: 0,
+    };
+
+    pub fn settings(&mut self) -> [Setting<'_>; 6] {
+        [
+            ("workers", &mut self.workers, 1, 6),
+            ("locks", &mut self.locks, 5, 10_000),
+            ("lock_ms", &mut self.lock_ms, 1_000, 30_000),
+            ("deliveries", &mut self.deliveries, 1, 25),
+            ("misbehaves", &mut self.misbehaves, 0, 1),
+            ("resets", &mut self.resets, 0, 1),
         ]
     }
 }
@@ -205,6 +246,7 @@ pub struct Workload {
     pub groups: Vec<GroupPlan>,
     pub transactions: Option<TransactionsPlan>,
     pub http: Option<HttpPlan>,
+    pub queues: Option<QueuesPlan>,
 }
 
 impl Default for Workload {
@@ -216,6 +258,7 @@ impl Default for Workload {
             groups: Vec::new(),
             transactions: None,
             http: None,
+            queues: None,
         }
     }
 }
@@ -234,6 +277,12 @@ impl Workload {
         }
     }
 
+    /// Returns the topics that the share groups read. The admin keeps deleting and creating the standard topic `y`.
+    pub fn queue_topics(&self) -> Vec<&str> {
+        let passing = self.is_standard().then_some("y");
+        self.topic_names().into_iter().chain(passing).collect()
+    }
+
     /// Returns the groups and transactional ids that a fault can name.
     pub fn coordinator_keys(&self) -> Vec<CoordinatorKey> {
         let group = |name: &str| CoordinatorKey::Group(name.into());
@@ -250,6 +299,7 @@ impl Workload {
             let copiers = (0..it.copiers + it.classic_copiers).map(TransactionsPlan::copier_id);
             keys.extend(writers.chain(copiers).map(CoordinatorKey::TransactionalId));
         }
+        keys.extend(self.queues.iter().flat_map(|_| QUEUE_GROUPS.map(group)));
         keys.dedup();
         keys
     }

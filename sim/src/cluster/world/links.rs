@@ -48,6 +48,9 @@ impl LinkFault {
                 (leaves || comes) && datagram.is_of_transactions()
             }
             Kind::DelayGrants => leaves && matches!(datagram.message, PeerMessage::Enlisted(_)),
+            Kind::DelaySaves => {
+                (leaves || comes) && matches!(datagram.message, PeerMessage::Queues(_))
+            }
             _ => leaves || comes,
         }
     }
@@ -94,6 +97,10 @@ impl Links {
                 Kind::EchoTransactions => {}
                 Kind::DelayTransactions => times[0] += draw.below(2) * draw.below(400_000),
                 Kind::DelayGrants => times[0] += draw.between(250_000, 500_000),
+                Kind::DelaySaves => {
+                    times[0] += draw.below(2) * draw.below(400_000);
+                    times.extend(draw.chance(1, 2).then(|| times[0] + draw.below(2_000_000)));
+                }
                 Kind::Duplicate => times.push(times[0] + draw.below(30_000)),
                 Kind::Reorder => times[0] += draw.below(150_000),
                 Kind::Echo => times.push(times[0] + draw.between(100_000, 6_000_000)),

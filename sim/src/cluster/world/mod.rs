@@ -29,7 +29,7 @@ use super::check::promises::Promises;
 use super::check::responses::arrivals::Responses;
 use super::check::security::Judge;
 use super::check::table::Table;
-use super::check::transactions;
+use super::check::{queues, transactions};
 use super::clients::Client;
 use super::faults::damaged_files::Damage;
 use super::history::proxy::Proxy;
@@ -149,6 +149,7 @@ pub struct World {
     pub tables: BTreeMap<PartitionId, Table>,
     pub groups: StoredGroups,
     pub promises: Promises,
+    pub queues: queues::Judge,
     pub security: Judge,
     pub transactions: transactions::Judge,
     pub history: History,
@@ -194,6 +195,7 @@ impl World {
             tables: BTreeMap::new(),
             groups: StoredGroups::default(),
             promises: Promises::default(),
+            queues: queues::Judge::default(),
             security: Judge::default(),
             transactions: transactions::Judge::default(),
             history: History::default(),

@@ -124,7 +124,9 @@ impl World {
                 Phase::Reading,
             ),
             Phase::Reading => (
-                self.all_is_read().and(self.clients_are_done()),
+                self.all_is_read()
+                    .and(self.inside(self.queues_are_drained()))
+                    .and(self.clients_are_done()),
                 Phase::Resting,
             ),
             Phase::Resting if self.plan.expiry_days > 0 => (self.is_at_rest(), Phase::Expiring),

@@ -130,6 +130,13 @@ impl World {
                 verdict = verdict.and(self.groups.catch_up(id, &self.monitor, &mut self.findings));
             }
         }
+        // A queue is judged by its partition's log, which may have changed in the same turn.
+        for nth in 0..self.monitor.changed.len() {
+            let id = self.monitor.changed[nth];
+            if self.monitor.name_of(id) == OFFSETS_TOPIC {
+                verdict = verdict.and(self.replay_queues(id));
+            }
+        }
         verdict
     }
 

@@ -59,8 +59,9 @@ function assignment(owned) {
 }
 
 function membersCard(state, { members, partitions }) {
-  const byOwner = Map.groupBy(partitions, (it) => members[it.owner]);
-  const owned = (member) => byOwner.get(member) ?? [];
+  const byOwner = new Map(members.map((it) => [it, []]));
+  for (const partition of partitions) partition.owners.forEach((nth) => byOwner.get(members[nth]).push(partition));
+  const owned = (member) => byOwner.get(member);
   const lags = (member) =>
     owned(member)
       .map((it) => it.lag)
@@ -85,20 +86,33 @@ function membersCard(state, { members, partitions }) {
   );
 }
 
-function offsetsCard(state, { members, partitions }) {
+const isShare = (group) => group.protocol === 'share';
+
+function offsetsCard(state, group) {
+  const { members, partitions } = group;
   const largest = partitions.reduce((most, it) => Math.max(most, it.lag), 0);
+  const progress = isShare(group)
+    ? [
+        numbers('Workers', (it) => it.owners.length, whole, MINOR),
+        numbers('Start', (it) => it.start),
+        numbers('Open', (it) => it.open),
+      ]
+    : [
+        words('Owner', (it) => members[it.owner]?.client ?? UNKNOWN, { isMinor: true, class: 'name' }),
+        numbers('Committed', (it) => it.committed),
+      ];
+  const none = isShare(group) ? 'The group has read no partition' : 'The group has committed no offsets';
   const columns = [
     words('Partition', (it) => `${it.topic}/${it.index}`, { cell: partitionLink }),
-    words('Owner', (it) => members[it.owner]?.client ?? UNKNOWN, { isMinor: true, class: 'name' }),
-    numbers('Committed', (it) => it.committed),
+    ...progress,
     numbers('End', (it) => it.end, whole, MINOR),
     numbers('Lag', (it) => it.lag),
     { title: 'Relative lag', class: 'trend', isMinor: true, cell: (it) => meter(it.lag / largest) },
   ];
   return card(
-    'Offsets',
+    isShare(group) ? 'Queues' : 'Offsets',
     null,
-    table(state, columns, partitions, (it) => `${it.topic}/${it.index}`, empty('The group has committed no offsets')),
+    table(state, columns, partitions, (it) => `${it.topic}/${it.index}`, empty(none)),
   );
 }
 
@@ -111,7 +125,7 @@ export function groupPage(query) {
   });
   const content = (group) => [
     stats(
-      ['Lag', whole(group.lag), 'records after the commits'],
+      ['Lag', whole(group.lag), isShare(group) ? 'records that are not done' : 'records after the commits'],
       ['Members', whole(group.member_count), `${group.protocol} protocol`],
       ['Partitions', whole(group.partitions.length), `in ${plural(group.topics.length, 'topic')}`],
       ['Coordinator', brokerLink(group.coordinator)],

@@ -51,6 +51,9 @@ impl Monitor {
             PeerMessage::Pulled(pulled) => {
                 return self.observe_acknowledgements(datagram, pulled, findings)
             }
+            PeerMessage::Queues(it) if it.saves().next().is_some() => {
+                self.cues.push(Cue::SendsSave)
+            }
             _ => {}
         }
         Ok(())

@@ -35,6 +35,8 @@ impl World {
         let metadata = &self.history.metadata;
         let then = self.monitor.images.get(&arrival.broker_offset);
         let (name, home) = match (groups::group_of(request), transactions::id_of(request)) {
+            // `check/queues/` judges what these requests store.
+            _ if groups::share_group_of(request).is_some() => return Ok(()),
             (Some(group), _) => (group, metadata.offsets_partition_of(group)),
             (_, Some(id)) => (id, metadata.coordinator_of(id)),
             _ => return Ok(()),

@@ -8,6 +8,7 @@ use seedlog_core::metadata::Image;
 use crate::cluster::check::groups::{OffsetKey, StoredGroup, StoredMember};
 use crate::cluster::clients::groups::membership::partition_ids;
 use crate::cluster::history::metadata::partition_id;
+use crate::cluster::scenario::workload::QUEUE_GROUPS;
 
 /// Returns the group of a request. Simulated clients name one group at a time.
 pub fn group_of(request: &Request) -> Option<&str> {
@@ -24,6 +25,22 @@ pub fn group_of(request: &Request) -> Option<&str> {
         Request::DeleteGroups(it) => it.groups.first()?,
         Request::DescribeGroups(it) => it.groups.first()?,
         Request::ConsumerGroupDescribe(it) => it.groups.first()?,
+        _ => return share_group_of(request),
+    })
+}
+
+/// Returns the group of a request to the coordinator of a share group.
+pub fn share_group_of(request: &Request) -> Option<&str> {
+    Some(match request {
+        Request::ShareGroupHeartbeat(it) => &it.group_id,
+        Request::ShareGroupDescribe(it) => it.groups.first()?,
+        Request::DescribeShareGroupOffsets(it) => &it.groups.first()?.group_id,
+        Request::AlterShareGroupOffsets(it) => &it.group_id,
+        Request::DeleteShareGroupOffsets(it) => &it.group_id,
+        Request::DeleteGroups(it) => it
+            .groups
+            .first()
+            .filter(|it| QUEUE_GROUPS.contains(&&it[..]))?,
         _ => return None,
     })
 }

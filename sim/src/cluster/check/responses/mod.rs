@@ -58,6 +58,7 @@ impl World {
             *self.groups.deletions.entry(group.into()).or_default() += 1;
         }
 
+        self.queues.requests.note_request(key, request);
         let shard = &self.nodes[place.node].shards[place.shard];
         let arrival = Arrival {
             request: request.clone(),
@@ -81,6 +82,9 @@ impl World {
             let Some(arrival) = arrival.filter(|_| *response != Response::Nothing) else {
                 continue;
             };
+            self.queues
+                .requests
+                .note_response((*conn, *call), response, self.now_us);
             self.check_retriable(&arrival, response, released)?;
             if self.options.clients_only {
                 continue;
@@ -97,7 +101,9 @@ impl World {
                 place.node
             );
             let node = place.node;
-            let verdict = self.check_response(&arrival, response);
+            let verdict = self
+                .check_response(&arrival, response)
+                .and_then(|()| self.check_queues(&arrival, *conn, response));
             verdict.map_err(|(rule, text)| {
                 (rule, format!("{text}, in n{node}'s response to {api}"))
             })?;

@@ -120,6 +120,9 @@ impl World {
                 .topics
                 .iter()
                 .find_map(|it| of_row(&it.topic, it.partitions[0], -1, first)),
+            (Request::ShareFetch(_) | Request::ShareAcknowledge(_), _) => {
+                self.needless_queue_error(arrival, response)
+            }
             _ => self.must_succeed(arrival, first).then_some(first),
         }
     }

@@ -50,6 +50,23 @@ fn of_configs(operation: AclOperation, resource_type: i8, name: &str) -> Right {
     }
 }
 
+fn of_heartbeat(group_id: &str, names: &Option<Vec<String>>) -> Vec<Need> {
+    let topics = names.iter().flatten().map(|it| topic(Describe, it));
+    let all = [group(Read, group_id)].into_iter().chain(topics);
+    all.map(|it| vec![it]).collect()
+}
+
+fn of_queues(model: &Model, group_id: &Option<String>, topics: &[ShareTopic]) -> Vec<Need> {
+    let names = topics
+        .iter()
+        .filter_map(|it| model.topics.get(&it.topic_id));
+    let on_group = group(Read, group_id.as_deref().unwrap_or_default());
+    let all = [on_group]
+        .into_iter()
+        .chain(names.map(|it| topic(Read, &it.0)));
+    all.map(|it| vec![it]).collect()
+}
+
 /// Returns the rights that a request needs, in the order in which a broker checks them.
 #[rustfmt::skip]
 pub fn needs(model: &Model, request: &Request) -> Vec<Need> {
@@ -84,10 +101,7 @@ pub fn needs(model: &Model, request: &Request) -> Vec<Need> {
         Request::SyncGroup(it) => one(group(Read, &it.group_id)),
         Request::Heartbeat(it) => one(group(Read, &it.group_id)),
         Request::LeaveGroup(it) => one(group(Read, &it.group_id)),
-        Request::ConsumerGroupHeartbeat(it) => {
-            let topics = it.topic_names.iter().flatten().map(|it| topic(Describe, it));
-            each([group(Read, &it.group_id)].into_iter().chain(topics).collect())
-        }
+        Request::ConsumerGroupHeartbeat(it) => of_heartbeat(&it.group_id, &it.topic_names),
         Request::OffsetCommit(it) => each(vec![group(Read, &it.group_id), on(Read, &it.topics[0].topic)]),
         Request::OffsetFetch(it) => {
             let topics = it.groups[0].topics.iter().flatten().map(|it| on(Describe, &it.topic));
@@ -95,6 +109,16 @@ pub fn needs(model: &Model, request: &Request) -> Vec<Need> {
         }
         Request::OffsetDelete(it) => each(vec![group(Delete, &it.group_id), topic(Read, &it.topics[0].name)]),
         Request::DeleteGroups(it) => one(group(Delete, &it.groups[0])),
+        Request::ShareGroupHeartbeat(it) => of_heartbeat(&it.group_id, &it.topic_names),
+        Request::ShareGroupDescribe(it) => one(group(Describe, &it.groups[0])),
+        Request::ShareFetch(it) => of_queues(model, &it.group_id, &it.topics),
+        Request::ShareAcknowledge(it) => of_queues(model, &it.group_id, &it.topics),
+        Request::DescribeShareGroupOffsets(it) => {
+            let topics = it.groups[0].topics.iter().flatten().map(|it| topic(Describe, &it.name));
+            each([group(Describe, &it.groups[0].group_id)].into_iter().chain(topics).collect())
+        }
+        Request::AlterShareGroupOffsets(it) => each(vec![group(Read, &it.group_id), topic(Read, &it.topics[0].name)]),
+        Request::DeleteShareGroupOffsets(it) => each(vec![group(Delete, &it.group_id), topic(Read, &it.topics[0].name)]),
         Request::DescribeAcls(_) | Request::DescribeLogDirs(_) | Request::DescribeQuorum(_)
         | Request::DescribeUserScramCredentials(_) | Request::ListPartitionReassignments(_) => one(cluster(Describe)),
         Request::CreateAcls(_) | Request::DeleteAcls(_) | Request::AlterUserScramCredentials(_)
@@ -121,6 +145,8 @@ pub fn hides_last_need(response: &Response) -> bool {
     match response {
         Response::DeleteTopics(it) => it.topics[0].error == ErrorCode::UnknownTopicOrPartition,
         Response::OffsetDelete(it) => it.error != ErrorCode::None,
+        Response::AlterShareGroupOffsets(it) => it.error != ErrorCode::None,
+        Response::DeleteShareGroupOffsets(it) => it.error != ErrorCode::None,
         _ => false,
     }
 }

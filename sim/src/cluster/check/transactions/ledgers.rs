@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::batch::BatchHeader;
-use seedlog_core::group::{self, Groups};
+use seedlog_core::group::{self, Groups, ShareRecord};
 use seedlog_core::ids::PartitionId;
 use seedlog_core::shard::Shard;
 use seedlog_core::transaction::{self, TransactionState, TransactionValue, Transactions};
@@ -41,6 +41,10 @@ fn replay<'a>(
 ) -> Verdict {
     for (base, (header, body)) in batches.filter(|(_, (header, _))| !header.is_control()) {
         let records: Vec<group::Record> = group_records(header, body)?;
+        for it in records_in(header, body)? {
+            let record = ShareRecord::decode(&it.key.unwrap_or_default(), it.value.as_deref());
+            record.iter().for_each(|it| groups.apply_share(it));
+        }
         match fold.outcome_of(*base) {
             Some(true) => records.iter().for_each(|it| groups.apply(it)),
             Some(false) => {}

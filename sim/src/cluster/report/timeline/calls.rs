@@ -8,6 +8,7 @@ use seedlog_core::ids::{PartitionId, Uuid};
 
 use super::event::{name_of, Event, Kind, METADATA_NAME};
 use super::transactions;
+use crate::cluster::check::queues::acknowledgements_in;
 use crate::cluster::check::responses::arrivals::rows;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::records_of;
@@ -24,6 +25,8 @@ fn group_of(request: &Request) -> Option<&str> {
     match request {
         Request::FindCoordinator(it) if it.key_type == 0 => it.keys.first().map(|it| &it[..]),
         Request::AddOffsetsToTxn(it) => Some(&it.group_id),
+        Request::ShareFetch(it) => it.group_id.as_deref(),
+        Request::ShareAcknowledge(it) => it.group_id.as_deref(),
         _ => crate::cluster::check::responses::group_of(request),
     }
 }
@@ -167,6 +170,33 @@ impl<'a> Words<'a> {
         });
     }
 
+    fn acknowledgements(&mut self, request: &Request) {
+        let all = acknowledgements_in(request);
+        for run in all.chunk_by(|one, next| (one.0, one.1 + 1, one.2) == *next) {
+            let (id, from, kind) = run[0];
+            let kind = format!("{kind:?}").to_lowercase();
+            self.about(
+                id,
+                format!("{kind} {}", offsets(from, from + run.len() as i64)),
+            );
+        }
+    }
+
+    fn acquired(&mut self, id: PartitionId, response: &SharePartitionFetched) {
+        if self.succeeded(id, response.error) {
+            self.succeeded(id, response.acknowledge_error);
+        }
+        for it in &response.acquired {
+            let (from, to) = (it.first_offset, it.last_offset + 1);
+            self.about(
+                id,
+                format!("{}, delivery {}", offsets(from, to), it.delivery_count),
+            );
+            self.event.facts.push(Fact::Records(id, from..to));
+            self.event.is_routine &= it.delivery_count == 1;
+        }
+    }
+
     fn committed(&mut self, request: &OffsetCommitRequest, response: &OffsetCommitResponse) {
         let results = response.topics.iter().flat_map(|it| &it.partitions);
         let parts = request
@@ -200,6 +230,26 @@ impl<'a> Words<'a> {
                     }
                 }
             }
+            Response::ShareFetch(response) => {
+                for topic in &response.topics {
+                    topic
+                        .partitions
+                        .iter()
+                        .for_each(|it| self.acquired(partition_id(topic.topic_id, it.index), it));
+                }
+            }
+            Response::ShareAcknowledge(response) => {
+                for (topic, part) in response
+                    .topics
+                    .iter()
+                    .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
+                {
+                    let id = partition_id(topic.topic_id, part.index);
+                    if self.succeeded(id, part.error) {
+                        self.about(id, "confirmed".into());
+                    }
+                }
+            }
             Response::DeleteRecords(response) => {
                 for (topic, part) in rows(&response.topics) {
                     let id = self.id(topic, part.index);
@@ -228,6 +278,9 @@ impl<'a> Words<'a> {
             }
             Response::JoinGroup(it) => (it.error, format!("generation {}", it.generation_id)),
             Response::SyncGroup(it) => (it.error, done()),
+            Response::ShareGroupHeartbeat(it) => (it.error, format!("epoch {}", it.member_epoch)),
+            Response::AlterShareGroupOffsets(it) => (it.error, done()),
+            Response::DeleteShareGroupOffsets(it) => (it.error, done()),
             Response::Heartbeat(it) => (it.error, done()),
             Response::InitProducerId(it) if it.producer_epoch == 0 => {
                 (it.error, format!("producer id {}", it.producer_id))
@@ -266,6 +319,7 @@ pub fn describe_request(request: &Request, names: &BTreeMap<Uuid, String>) -> Ev
                 .phrases
                 .push(format!("{} in epoch {}", it.member_id, it.member_epoch));
         }
+        Request::ShareFetch(_) | Request::ShareAcknowledge(_) => words.acknowledgements(request),
         _ => {
             let topic = admin_topic(request).filter(|it| !it.is_empty());
             words.phrases.extend(topic.map(|it| format!("topic {it}")));

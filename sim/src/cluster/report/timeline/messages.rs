@@ -113,6 +113,15 @@ fn phrases(message: &PeerMessage) -> Phrases {
         | PeerMessage::Enlisted(_)
         | PeerMessage::Markers(_)
         | PeerMessage::Marked(_) => transactions::sent(message),
+        PeerMessage::Queues(it) => {
+            let saves = it
+                .saves()
+                .map(|(group, id)| (id, format!("save the queue of {group}")));
+            let responses = it
+                .responses()
+                .map(|(group, id)| (id, format!("the stored queue of {group}")));
+            saves.chain(responses).collect()
+        }
         PeerMessage::Proxied(_) | PeerMessage::ProxiedResponse(_) => Vec::new(),
         PeerMessage::HighWatermarksWanted(it) => {
             let ids = it.partitions.iter().map(|it| it.id);

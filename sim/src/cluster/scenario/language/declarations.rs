@@ -6,8 +6,8 @@ use crate::cluster::scenario::expect::{Expectation, COMPARISONS, COUNTS};
 use crate::cluster::scenario::line::{Line, TextError};
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
-    GroupPlan, HttpPlan, Setting, TopicPlan, TransactionsPlan, Workload, RETENTION_BYTES,
-    RETENTION_MS, TRANSACTION_GROUPS,
+    GroupPlan, HttpPlan, QueuesPlan, Setting, TopicPlan, TransactionsPlan, Workload, QUEUE_GROUPS,
+    RETENTION_BYTES, RETENTION_MS, TRANSACTION_GROUPS,
 };
 
 /// These bounds keep a run within the hundred clients that the world can distinguish.
@@ -150,14 +150,20 @@ pub fn clients(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
 /// Reads the rest of a `with` line.
 pub fn feature(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
     let Workload {
-        transactions, http, ..
+        transactions,
+        http,
+        queues,
+        ..
     } = &mut plan.workload;
-    match choice(line, "feature", &["transactions", "http"])? {
+    match choice(line, "feature", &["transactions", "http", "queues"])? {
         "transactions" if transactions.is_none() => {
             let plan = transactions.insert(TransactionsPlan::DEFAULT);
             settings(line, &mut plan.settings())
         }
         "http" if http.is_none() => settings(line, &mut http.insert(HttpPlan::DEFAULT).settings()),
+        "queues" if queues.is_none() => {
+            settings(line, &mut queues.insert(QueuesPlan::DEFAULT).settings())
+        }
         name => Err(line.error(format!("with {name} is there twice"))),
     }
 }
@@ -179,7 +185,16 @@ pub fn group(line: &mut Line, plan: &mut Plan, end_ms: u64) -> Result<(), TextEr
     let of_transactions = TRANSACTION_GROUPS
         .iter()
         .filter(|_| plan.has_transactions());
-    let reserved = Vec::from_iter(STANDARD_GROUPS.iter().chain(of_transactions).copied());
+    let of_queues = QUEUE_GROUPS
+        .iter()
+        .filter(|_| plan.workload.queues.is_some());
+    let reserved = Vec::from_iter(
+        STANDARD_GROUPS
+            .iter()
+            .chain(of_transactions)
+            .chain(of_queues)
+            .copied(),
+    );
     let mut group = GroupPlan {
         name: new_name(line, plan, &reserved)?,
         topic: plan.workload.first_topic().into(),

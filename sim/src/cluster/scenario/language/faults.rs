@@ -29,10 +29,10 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
     let kinds = Vec::from_iter(Kind::ALL.iter().map(|it| it.name()));
     let kind = Kind::named(word).ok_or_else(|| line.unknown(word, "fault", &kinds))?;
     let mut fault = Fault::new(at_ms, kind, Target::Node(0), UNTIL_END, 0);
-    check_transactions(line, plan, &fault)?;
+    check_features(line, plan, &fault)?;
     if !plan.is_sim_3 {
         fault.target = target(line, plan)?;
-        check_transactions(line, plan, &fault)?;
+        check_features(line, plan, &fault)?;
         fault.for_ms = number_after(line, "for", UNTIL_END)?;
         fault.value = number_after(line, "value", u64::MAX)?;
         return line.end().map(|()| vec![fault]);
@@ -68,18 +68,17 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
     })
 }
 
-fn check_transactions(line: &Line, plan: &Plan, fault: &Fault) -> Result<(), TextError> {
-    if fault.needs_transactions() && !plan.has_transactions() {
-        Err(line.error("this needs the line `with transactions`"))
-    } else {
-        Ok(())
-    }
+fn check_features(line: &Line, plan: &Plan, fault: &Fault) -> Result<(), TextError> {
+    let missing = fault.needed_features().find(|it| !plan.has_feature(it));
+    missing.map_or(Ok(()), |it| {
+        Err(line.error(format!("this needs the line `with {it}`")))
+    })
 }
 
 /// Reads the fault's target, and the other end of a cut if the line names one.
 fn targets(line: &mut Line, plan: &Plan, fault: &mut Fault) -> Result<(), TextError> {
     fault.target = target(line, plan)?;
-    check_transactions(line, plan, fault)?;
+    check_features(line, plan, fault)?;
     let is_member = matches!(fault.target, Target::Member { .. });
     if is_member && !matches!(fault.kind, Kind::Crash | Kind::Stop) {
         return Err(line.error("only crash and stop can strike a member of a group"));

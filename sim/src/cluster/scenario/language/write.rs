@@ -5,7 +5,9 @@ use std::fmt;
 use super::{faults, read, time};
 use crate::cluster::scenario::line::Line;
 use crate::cluster::scenario::plan::{Fault, Kind, Plan, Target, UNTIL_END};
-use crate::cluster::scenario::workload::{HttpPlan, Setting, TransactionsPlan, Workload};
+use crate::cluster::scenario::workload::{
+    HttpPlan, QueuesPlan, Setting, TransactionsPlan, Workload,
+};
 
 /// Prints a plan in the form that it was read in. A seed's plan is a `.plan` with every key, unless it needs `sim 3`.
 impl fmt::Display for Plan {
@@ -122,6 +124,10 @@ fn declarations(workload: &Workload) -> Vec<String> {
     if let Some(mut http) = workload.http {
         let mut defaults = HttpPlan::DEFAULT;
         lines.push(feature("http", &http.settings(), &defaults.settings()));
+    }
+    if let Some(mut queues) = workload.queues {
+        let mut defaults = QueuesPlan::DEFAULT;
+        lines.push(feature("queues", &queues.settings(), &defaults.settings()));
     }
     for group in &workload.groups {
         let name = &group.name;

@@ -2,6 +2,7 @@
 //! because protocols tend to break when a second fault strikes during the recovery from the first.
 
 mod http;
+mod queues;
 mod rare;
 mod transactions;
 
@@ -198,6 +199,9 @@ impl Plan {
         }
         if has(seed, "http", 7) {
             plan.add_http(&mut Choices::new(seed, "cluster-http", 0));
+        }
+        if has(seed, "queues", 6) {
+            plan.add_queues(&mut Choices::new(seed, "cluster-queues", 0));
         }
         plan.add_fork(&mut draw);
         if has(seed, "no-faults", 10) {

@@ -1,0 +1,89 @@
+//! Asks the leaders of a group's partitions for their high watermarks, to add the lag to DescribeShareGroupOffsets.
+
+use std::collections::BTreeMap;
+
+use super::state::Lags;
+use crate::api::DescribeShareGroupOffsetsResponse;
+use crate::contract::peer::{Address, PeerMessage, QueueMessage};
+use crate::contract::{LogBounds, QueueDatagram};
+use crate::datagrams::{leader_of, send, PARTITIONS_PER_DATAGRAM};
+use crate::gateway::request::in_flight::Awaited;
+use crate::gateway::Gateway;
+use crate::ids::PartitionId;
+use crate::turn::Turn;
+
+/// The lag of a partition whose leader is silent for so long is unknown.
+const WAIT_MS: u64 = 1_000;
+
+impl Gateway {
+    /// Continues a request whose coordinators have all responded.
+    pub fn await_lags(
+        &mut self,
+        turn: &mut Turn,
+        token: u64,
+        response: DescribeShareGroupOffsetsResponse,
+    ) {
+        let (mut bounds, mut by_leader) =
+            (BTreeMap::new(), BTreeMap::<Address, Vec<LogBounds>>::new());
+        for topic in response.groups.iter().flat_map(|it| &it.topics) {
+            for it in topic.partitions.iter().filter(|it| it.end_offset >= 0) {
+                let id = PartitionId {
+                    topic: topic.topic_id,
+                    index: it.index as u32,
+                };
+                if let Some((leader, _)) =
+                    leader_of(turn, id).filter(|_| bounds.insert(id, None).is_none())
+                {
+                    by_leader.entry(leader).or_default().push(LogBounds {
+                        id,
+                        ..Default::default()
+                    });
+                }
+            }
+        }
+        let mut lags = Box::new(Lags {
+            response,
+            missing: bounds.len(),
+            bounds,
+        });
+        if lags.missing == 0 {
+            return self.reply(turn, token, lags.take_response());
+        }
+        if let Some(in_flight) = self.in_flight.get_mut(&token) {
+            in_flight.awaits = Awaited::Lags(lags);
+            let deadline = Some(turn.after_ms(WAIT_MS));
+            self.request_deadlines.shift(
+                std::mem::replace(&mut in_flight.deadline, deadline),
+                deadline,
+                token,
+            );
+        }
+        for (leader, all) in by_leader {
+            for some in all.chunks(PARTITIONS_PER_DATAGRAM) {
+                let message = QueueDatagram {
+                    token,
+                    bounds_wanted: some.to_vec(),
+                    ..Default::default()
+                };
+                send(turn, leader, PeerMessage::Queues(QueueMessage(message)));
+            }
+        }
+    }
+
+    /// Takes a leader's response. The last one completes the request.
+    pub fn bounds_arrived(&mut self, turn: &mut Turn, token: u64, all: &[LogBounds]) {
+        let Some(Awaited::Lags(lags)) = self.in_flight.get_mut(&token).map(|it| &mut it.awaits)
+        else {
+            return;
+        };
+        for it in all {
+            if let Some(known @ None) = lags.bounds.get_mut(&it.id) {
+                (*known, lags.missing) = (Some(*it), lags.missing - 1);
+            }
+        }
+        if lags.missing == 0 {
+            let response = lags.take_response();
+            self.reply(turn, token, response);
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! The configs of one share group (KIP-932; Kafka's `GroupConfig.java`).
+
+use std::collections::BTreeMap;
+
+use super::config_keys::{Key, Kind};
+use super::numeric_configs::*;
+use super::quote::Quote;
+use super::record::value_of;
+use super::state::Image;
+use crate::config::boolean;
+
+const OFFSET_RESET: &str = "share.auto.offset.reset";
+const ISOLATION: &str = "share.isolation.level";
+const RENEW: &str = "share.renew.acknowledge.enable";
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const COPIES_RECORDS: &str = "errors.deadletterqueue.copy.record.enable";
+/// The broker writes dead letters with its own rights, so a group must not name any topic that it likes.
+const DEAD_LETTER_PREFIX: &str = "dlq.";
+
+/// The cluster configs that a group can override, under their names without `group.`.
+pub(crate) static SHARE_NUMBERS: [NumericConfig; 5] = [
+    SHARE_DELIVERY_LIMIT,
+    SHARE_HEARTBEAT,
+    SHARE_LOCKS,
+    SHARE_LOCK_DURATION,
+    SHARE_SESSION,
+];
+
+const fn key(
+    name: &'static str,
+    kind: Kind,
+    default: &'static str,
+    documentation: &'static str,
+) -> Key {
+    Key {
+        name,
+        kind,
+        default,
+        on_broker: "",
+        documentation,
+    }
+}
+
+/// The configs that only a group has.
+pub(crate) const SHARE_KEYS: [Key; 5] = [
+    key(OFFSET_RESET, Kind::Text, "latest", "Where a new queue begins: latest, earliest, or by_duration: and an ISO 8601 duration."),
+    key(ISOLATION, Kind::Text, "read_uncommitted", "With read_committed, the group gets the records of a transaction only once it has committed."),
+    key(RENEW, Kind::Boolean, "true", "Whether members may renew their locks."),
+    key(DEAD_LETTER_TOPIC, Kind::Text, "", "The topic for records that are rejected or reach the delivery limit. Its name begins with dlq."),
+    key(COPIES_RECORDS, Kind::Boolean, "false", "Whether a dead letter has the key, the value and the headers of its record."),
+];
+
+impl NumericConfig {
+    /// The name under which a group overrides this config.
+    pub(crate) fn name_in_group(&self) -> &'static str {
+        self.name.trim_start_matches("group.")
+    }
+}
+
+/// Where a new queue begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OffsetReset {
+    Latest,
+    Earliest,
+    /// At the first record that is at most so many ms old.
+    ByDuration(i64),
+}
+
+/// Parses the ISO 8601 durations that `java.time.Duration` takes, such as `P2DT3H4M0.5S`. Returns ms.
+fn duration_ms(text: &str) -> Option<i64> {
+    let text = text.to_ascii_uppercase();
+    let rest = text
+        .strip_prefix('P')
+        .filter(|it| it.ends_with(['D', 'H', 'M', 'S']))?;
+    let (date, time) = rest.split_once('T').unwrap_or((rest, ""));
+    let is_number = |it: &str| it.bytes().all(|it| it.is_ascii_digit());
+    let mut total = 0i64;
+    for (mut rest, units) in [
+        (date, &[('D', 86_400_000)][..]),
+        (time, &[('H', 3_600_000), ('M', 60_000), ('S', 1_000)]),
+    ] {
+        for (unit, unit_ms) in units {
+            let Some((number, later)) = rest.split_once(*unit) else {
+                continue;
+            };
+            let (whole, fraction) = number
+                .split_once('.')
+                .filter(|_| *unit == 'S')
+                .unwrap_or((number, ""));
+            if !is_number(whole) || !is_number(fraction) {
+                return None;
+            }
+            let fraction_ms: i64 = format!("{fraction:0<3.3}").parse().ok()?;
+            let ms = whole.parse::<i64>().ok()?.checked_mul(*unit_ms)?;
+            total = total.checked_add(ms)?.checked_add(fraction_ms)?;
+            rest = later;
+        }
+        if !rest.is_empty() {
+            return None;
+        }
+    }
+    Some(total)
+}
+
+fn offset_reset(value: &str) -> Option<OffsetReset> {
+    Some(match value.trim() {
+        "latest" => OffsetReset::Latest,
+        "earliest" => OffsetReset::Earliest,
+        other => OffsetReset::ByDuration(duration_ms(other.strip_prefix("by_duration:")?)?),
+    })
+}
+
+/// A share group's effective configs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ShareConfig {
+    pub session_ms: u64,
+    pub heartbeat_ms: u64,
+    pub lock_ms: u64,
+    pub delivery_limit: i16,
+    /// The most open offsets of one queue.
+    pub open_max: u64,
+    pub offset_reset: OffsetReset,
+    pub is_read_committed: bool,
+    pub may_renew: bool,
+    pub has_dead_letters: bool,
+}
+
+impl ShareConfig {
+    /// Returns the effective configs of the group with this id. The group need not exist.
+    pub fn of(image: &Image, group_id: &str) -> ShareConfig {
+        let set = image.group_configs().get(group_id);
+        ShareConfig::with(image, |name| value_of(set?, name))
+    }
+
+    fn with<'a>(image: &Image, get: impl Fn(&str) -> Option<&'a str>) -> ShareConfig {
+        let number = |it: NumericConfig| {
+            let own = get(it.name_in_group()).and_then(|value| it.parse("", value).ok());
+            own.unwrap_or_else(|| it.value(image.cluster_configs()))
+        };
+        ShareConfig {
+            session_ms: number(SHARE_SESSION),
+            heartbeat_ms: number(SHARE_HEARTBEAT),
+            lock_ms: number(SHARE_LOCK_DURATION),
+            delivery_limit: number(SHARE_DELIVERY_LIMIT) as i16,
+            open_max: number(SHARE_LOCKS),
+            offset_reset: get(OFFSET_RESET)
+                .and_then(offset_reset)
+                .unwrap_or(OffsetReset::Latest),
+            is_read_committed: get(ISOLATION).is_some_and(|it| it.trim() == "read_committed"),
+            may_renew: get(RENEW).is_none_or(|it| boolean(RENEW, it) != Ok(false)),
+            has_dead_letters: get(DEAD_LETTER_TOPIC).is_some_and(|it| !it.trim().is_empty()),
+        }
+    }
+
+    /// The interval that members are told. The cluster's default may be too long for a group's own session.
+    pub fn heartbeat_interval_ms(&self) -> i32 {
+        let is_in_time = self.heartbeat_ms < self.session_ms;
+        (if is_in_time {
+            self.heartbeat_ms
+        } else {
+            self.session_ms / 3
+        }) as i32
+    }
+
+    /// Whether a group's config of this name is one of share groups.
+    pub fn has(name: &str) -> bool {
+        SHARE_KEYS.iter().any(|it| it.name == name)
+            || SHARE_NUMBERS.iter().any(|it| it.name_in_group() == name)
+    }
+
+    /// Validates the share configs among the complete configs of a group.
+    pub fn validate(image: &Image, set: &BTreeMap<&str, &str>) -> Result<(), String> {
+        for (name, value) in set {
+            let expected = match (*name, value.trim()) {
+                (OFFSET_RESET, it) if offset_reset(it).is_none() => {
+                    "latest, earliest, or by_duration: and a duration such as PT1H"
+                }
+                (ISOLATION, it) if !["read_committed", "read_uncommitted"].contains(&it) => {
+                    "read_committed or read_uncommitted"
+                }
+                (RENEW | COPIES_RECORDS, it) if boolean(name, it).is_err() => "true or false",
+                (DEAD_LETTER_TOPIC, it)
+                    if !it.is_empty() && !it.starts_with(DEAD_LETTER_PREFIX) =>
+                {
+                    "a topic whose name begins with `dlq.`"
+                }
+                _ => {
+                    let known = SHARE_NUMBERS.iter().find(|it| it.name_in_group() == *name);
+                    known.map(|it| it.parse(name, value)).transpose()?;
+                    continue;
+                }
+            };
+            return Err(format!("{name} must be {expected}, not '{}'", Quote(value)));
+        }
+        let config = ShareConfig::with(image, |name| set.get(name).copied());
+        let [heartbeat, session] = [SHARE_HEARTBEAT, SHARE_SESSION].map(|it| it.name_in_group());
+        if set.contains_key(heartbeat) && config.heartbeat_ms >= config.session_ms {
+            return Err(format!("{heartbeat} must be below {session}"));
+        }
+        Ok(())
+    }
+}
+
+/// Where the dead letters of a share group go (KIP-1191).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeadLetterConfig {
+    /// `errors.deadletterqueue.topic.name`.
+    pub topic: String,
+    /// `errors.deadletterqueue.copy.record.enable`.
+    pub copies_records: bool,
+}
+
+impl DeadLetterConfig {
+    /// Returns the config of each group that names a topic, by group id.
+    pub fn all(image: &Image) -> BTreeMap<String, DeadLetterConfig> {
+        let each = image.group_configs().iter().filter_map(|(id, set)| {
+            let topic = value_of(set, DEAD_LETTER_TOPIC)
+                .map(str::trim)
+                .filter(|it| !it.is_empty())?;
+            let copies_records =
+                value_of(set, COPIES_RECORDS).is_some_and(|it| boolean("", it) == Ok(true));
+            Some((
+                id.clone(),
+                DeadLetterConfig {
+                    topic: topic.into(),
+                    copies_records,
+                },
+            ))
+        });
+        each.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::duration_ms;
+
+    #[test]
+    fn durations_are_those_of_java() {
+        for (text, ms) in [
+            ("PT0S", 0),
+            ("pt1h", 3_600_000),
+            ("P1D", 86_400_000),
+            ("P1DT1M0.25S", 86_460_250),
+            ("PT1.23456S", 1_234),
+        ] {
+            assert_eq!(duration_ms(text), Some(ms), "{text}");
+        }
+        for text in [
+            "",
+            "P",
+            "PT",
+            "P1DT",
+            "1H",
+            "P1H",
+            "PT1D",
+            "PT-1S",
+            "PT1.5H",
+            "PT1S1M",
+            "PTS",
+            "P99999999999999D",
+        ] {
+            assert_eq!(duration_ms(text), None, "{text}");
+        }
+    }
+}

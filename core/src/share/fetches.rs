@@ -1,0 +1,269 @@
+//! Takes a fetch through its partitions, hands out what it has acquired, and parks it if that is nothing.
+
+use super::call::{fetch_response, Call, Part, Phase};
+use super::hosted::{CallId, QueueKey};
+use super::Queues;
+use crate::contract::{ShardMessage, ShardResponse};
+use crate::error_code::ErrorCode;
+use crate::ids::{Caller, PartitionId};
+use crate::storage::Storage;
+use crate::turn::Turn;
+
+impl Queues {
+    /// Visits the partitions of a fetch until one needs a read, or until the fetch is complete.
+    pub(super) fn advance(&mut self, turn: &mut Turn, storage: &Storage, id: CallId) {
+        loop {
+            let Some(Call {
+                holder,
+                fetch: Some(fetch),
+                ..
+            }) = self.calls.get_mut(&id)
+            else {
+                return;
+            };
+            if fetch.phase != Phase::Reading {
+                return;
+            }
+            let next = fetch.request.partitions.get(fetch.next).copied();
+            let group = holder.group.clone();
+            let Some((partition, is_added)) = next.filter(|_| fetch.budget.records > 0) else {
+                // This queue may have passed the turn to read to this fetch.
+                self.touched
+                    .extend(next.map(|(id, _)| QueueKey { id, group }));
+                fetch.phase = Phase::Saving;
+                self.calls[&id].report_acquired(turn);
+                return self.respond_if_saved(turn, id);
+            };
+            let key = QueueKey {
+                id: partition,
+                group,
+            };
+            match self.visit(turn, storage, id, &key, is_added) {
+                Ok(true) => return,
+                Ok(false) => self.leave(id, key, ErrorCode::None),
+                Err(error) => self.leave(id, key, error),
+            }
+        }
+    }
+
+    /// Moves a fetch on from this partition.
+    pub(super) fn leave(&mut self, id: CallId, key: QueueKey, error: ErrorCode) {
+        if let Some(Call {
+            fetch: Some(fetch),
+            parts,
+            ..
+        }) = self.calls.get_mut(&id)
+        {
+            (fetch.next, fetch.from) = (fetch.next + 1, 0);
+            // A client ignores the records of a partition with an error.
+            if error != ErrorCode::None && parts.last().is_none_or(|it| it.id != key.id) {
+                parts.push(Part {
+                    id: key.id,
+                    error,
+                    ..Part::default()
+                });
+            }
+        }
+        self.touched.insert(key);
+    }
+
+    /// Returns whether the fetch now waits for a read of this queue.
+    fn visit(
+        &mut self,
+        turn: &mut Turn,
+        storage: &Storage,
+        id: CallId,
+        key: &QueueKey,
+        is_added: bool,
+    ) -> Result<bool, ErrorCode> {
+        let replica = self.leading(turn, storage, key)?;
+        self.load(turn, key, replica)?;
+        let (now, is_full) = (self.clock.time(), self.is_full());
+        let (
+            Some(hosted),
+            Some(Call {
+                fetch: Some(fetch), ..
+            }),
+        ) = (self.all.get_mut(key), self.calls.get(&id))
+        else {
+            return Ok(false);
+        };
+        hosted.used_at = now;
+        hosted.refresh(turn, key, replica, &mut self.report);
+        let Some(plan) = hosted.plan(replica, fetch.from, &fetch.budget, is_full, now) else {
+            // Only an empty group is reset, so the first fetch after a reset is usually that of a new session.
+            hosted.want_check(is_added && fetch.from == 0);
+            return hosted.error().map_or(Ok(false), Err);
+        };
+        if hosted.reader.is_some() {
+            let waits = !fetch.budget.has_records;
+            hosted.readers.extend(waits.then_some(id));
+            return Ok(waits);
+        }
+        hosted.reader = Some(id);
+        self.start_read(turn, key, id, plan, replica);
+        Ok(true)
+    }
+
+    /// Starts the locks of the deliveries that are stored, and takes the others back.
+    fn hand_out(&mut self, turn: &Turn, call: &mut Call) {
+        let (now, group) = (self.clock.time(), &call.holder.group);
+        call.parts.retain(|part| {
+            let acquired = &part.delivery.acquired;
+            let key = QueueKey {
+                id: part.id,
+                group: group.clone(),
+            };
+            let hosted = self
+                .all
+                .get_mut(&key)
+                .filter(|it| it.generation == part.generation);
+            let Some((queue, config)) = hosted.and_then(|it| it.queue_mut()) else {
+                return acquired.is_empty();
+            };
+            if part.is_unsaved {
+                queue.take_back(
+                    acquired,
+                    planted!(turn, CancelledFetchKeepsCount => 0, else 1),
+                );
+            } else {
+                queue.deliver(acquired, now.plus_millis(config.lock_ms));
+                let records = acquired.iter().filter(|it| it.dead_letter.is_none());
+                self.report.delivered += records
+                    .map(|it| it.offsets.end.abs_diff(it.offsets.start))
+                    .sum::<u64>();
+            }
+            self.touched.insert(key);
+            !part.is_unsaved
+        });
+    }
+
+    /// Responds to a fetch that was removed from the calls, and puts it back if it parks.
+    pub(super) fn respond_to_fetch(&mut self, turn: &mut Turn, id: CallId, mut call: Call) {
+        self.hand_out(turn, &mut call);
+        let (parts, group) = (std::mem::take(&mut call.parts), call.holder.group.clone());
+        let key = |id| QueueKey {
+            id,
+            group: group.clone(),
+        };
+        let Some(fetch) = &mut call.fetch else {
+            return;
+        };
+        if let Some(&(partition, _)) = fetch.request.partitions.get(fetch.next) {
+            self.all
+                .get_mut(&key(partition))
+                .into_iter()
+                .for_each(|it| it.readers.retain(|it| *it != id));
+            self.touched.insert(key(partition));
+        }
+        let parks =
+            fetch.request.may_park && parts.iter().all(|it| it.delivery.acquired.is_empty());
+        let mut failed = Vec::from_iter(parts.iter().map(|it| it.id));
+        turn.respond(call.caller, ShardResponse::Admin(fetch_response(parts)));
+        if !parks {
+            self.fetches.remove(&call.caller);
+            return;
+        }
+        // A queue that cannot be read would wake the fetch again and again.
+        failed.sort();
+        fetch
+            .request
+            .partitions
+            .retain(|it| failed.binary_search(&it.0).is_err());
+        (fetch.phase, call.unsaved) = (Phase::Parked, 0);
+        let mut unloaded = None;
+        for (partition, _) in &fetch.request.partitions {
+            match self.all.get_mut(&key(*partition)) {
+                Some(it) => drop(it.parked.insert(id)),
+                None => unloaded = Some(*partition),
+            }
+            self.touched.insert(key(*partition));
+        }
+        self.calls.insert(id, call);
+        unloaded.into_iter().for_each(|it| self.wake(turn, id, it));
+    }
+
+    /// Removes a parked fetch from all its queues.
+    fn unpark(&mut self, id: CallId) {
+        let Some(Call {
+            holder,
+            fetch: Some(fetch),
+            ..
+        }) = self.calls.get_mut(&id)
+        else {
+            return;
+        };
+        for (partition, _) in std::mem::take(&mut fetch.request.partitions) {
+            let key = QueueKey {
+                id: partition,
+                group: holder.group.clone(),
+            };
+            // The last one to leave lets the queue set its timer for eviction.
+            if self
+                .all
+                .get_mut(&key)
+                .is_some_and(|it| it.parked.remove(&id) && it.parked.is_empty())
+            {
+                self.touched.insert(key);
+            }
+        }
+    }
+
+    /// Tells a parked fetch's gateway to start another round.
+    pub(super) fn wake(&mut self, turn: &mut Turn, id: CallId, by: PartitionId) {
+        self.unpark(id);
+        if let Some(Call {
+            caller,
+            fetch: Some(fetch),
+            ..
+        }) = self.calls.get_mut(&id)
+        {
+            fetch.phase = Phase::Woken(by);
+            turn.send_to_shard(
+                caller.shard,
+                ShardMessage::Wake {
+                    token: caller.token,
+                },
+            );
+        }
+    }
+
+    /// Ends the caller's fetch, if it has one. A fetch that has not responded yet takes back what it has acquired.
+    pub fn cancel(&mut self, turn: &mut Turn, caller: Caller) {
+        let Some(id) = self.fetches.remove(&caller) else {
+            return;
+        };
+        self.begin(turn);
+        let Some(Call {
+            holder,
+            parts,
+            fetch: Some(fetch),
+            ..
+        }) = self.calls.get_mut(&id)
+        else {
+            return;
+        };
+        match fetch.phase {
+            Phase::Reading | Phase::Saving => {
+                fetch.request.may_park = false;
+                parts.iter_mut().for_each(|it| it.is_unsaved = true);
+                self.respond(turn, id);
+            }
+            Phase::Parked => self.unpark(id),
+            Phase::Woken(partition) => {
+                let key = QueueKey {
+                    id: partition,
+                    group: holder.group.clone(),
+                };
+                if self
+                    .all
+                    .get_mut(&key)
+                    .is_some_and(|it| it.woken.take_if(|it| *it == id).is_some())
+                {
+                    self.touched.insert(key);
+                }
+            }
+        }
+        self.calls.remove(&id);
+    }
+}

@@ -1,0 +1,183 @@
+//! The queues of share groups (KIP-932), on the shard that leads their partitions.
+//!
+//! A queue is one group's state for one partition. Three rules carry the rest:
+//!
+//! 1. The partition's leader decides who gets which record, and holds the locks in memory (`queue.rs`).
+//! 2. The group's coordinator stores each queue as one value, by compare-and-swap (`saves.rs`, `group/share/`).
+//! 3. No record and no confirmation leaves before that value is committed (`calls.rs`).
+//!
+//! This component reads no records itself. It reads through `requests/`, as a gateway does. Start at `queue.rs`.
+
+mod batches;
+mod call;
+mod calls;
+mod fetches;
+mod hosted;
+mod polling;
+mod queue;
+mod reads;
+mod saves;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use call::Call;
+use hosted::{bytes_of, CallId, Hosted, QueueKey};
+use queue::Plan;
+
+use crate::contract::QueueReport;
+use crate::ids::{Caller, PartitionId};
+use crate::image::numeric_configs::QUEUE_BYTES;
+use crate::ledger::Clock;
+use crate::limits::SHARES_MAX;
+use crate::seed::Stream;
+use crate::time::{earliest, Instant};
+use crate::timers::Timers;
+use crate::turn::Turn;
+
+/// The tokens of this component's requests to its own shard begin here. A gateway's never get so far.
+pub const FIRST_READ_TOKEN: u64 = 1 << 46;
+
+/// A request of a queue to its own shard.
+#[derive(Clone, Debug)]
+struct Read {
+    key: QueueKey,
+    generation: u64,
+    /// `None` for the lookup of a new queue's start.
+    plan: Option<Plan>,
+    /// The end of what the request could see when it was sent.
+    end: i64,
+}
+
+/// The queues of one shard, and the requests that wait for them.
+#[derive(Clone, Debug)]
+pub struct Queues {
+    all: BTreeMap<QueueKey, Hosted>,
+    by_group: BTreeSet<(Arc<str>, PartitionId)>,
+    calls: BTreeMap<CallId, Call>,
+    /// The fetch of each caller, which has one at a time.
+    fetches: BTreeMap<Caller, CallId>,
+    reads: BTreeMap<u64, Read>,
+    /// The fetches that can go on, and the queues that may have changed.
+    runnable: VecDeque<CallId>,
+    touched: BTreeSet<QueueKey>,
+    /// It does not count a stall of this broker, so that no lock expires because its holder was not heard.
+    clock: Clock,
+    timers: Timers<QueueKey>,
+    call_deadlines: Timers<CallId>,
+    /// Numbers the calls, reads, saves and generations.
+    last_number: u64,
+    draws: Stream,
+    /// This shard's part of `max.queue.bytes`, and the metadata offset that it is from.
+    bytes_max: (u64, i64),
+    is_stopped: bool,
+    report: QueueReport,
+}
+
+impl Queues {
+    pub fn new(draws: Stream, now: Instant) -> Queues {
+        Queues {
+            all: BTreeMap::new(),
+            by_group: BTreeSet::new(),
+            calls: BTreeMap::new(),
+            fetches: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            runnable: VecDeque::new(),
+            touched: BTreeSet::new(),
+            clock: Clock::new(now),
+            timers: Timers::default(),
+            call_deadlines: Timers::default(),
+            last_number: 0,
+            draws,
+            bytes_max: (0, -1),
+            is_stopped: false,
+            report: QueueReport::default(),
+        }
+    }
+
+    /// Reads the clock and the configs. Every entry point calls this first.
+    fn begin(&mut self, turn: &Turn) -> Instant {
+        self.clock
+            .read(turn.now.mono, Instant(0), !self.all.is_empty());
+        if self.bytes_max.1 != turn.image.offset() {
+            let shards = u64::from(turn.config.shards.clamp(1, SHARES_MAX));
+            self.bytes_max = (
+                QUEUE_BYTES.value(turn.image.cluster_configs()) / shards,
+                turn.image.offset(),
+            );
+        }
+        self.clock.time()
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    fn is_full(&self) -> bool {
+        self.report.bytes >= self.bytes_max.0
+    }
+
+    /// Notes that a partition's role, high watermark or log start may have changed, or that it is gone.
+    #[inline]
+    pub fn partition_changed(&mut self, id: PartitionId) {
+        if !self.all.is_empty() {
+            let group = Arc::default();
+            let keys = self.all.range(QueueKey { id, group }..).map(|(key, _)| key);
+            self.touched
+                .extend(keys.take_while(|it| it.id == id).cloned());
+        }
+    }
+
+    /// Whether [`Queues::run`] has something to do.
+    #[inline]
+    pub fn has_work(&self) -> bool {
+        !self.touched.is_empty() || !self.runnable.is_empty()
+    }
+
+    /// When a turn is needed without input.
+    #[inline]
+    pub fn next_deadline(&self) -> Option<Instant> {
+        if self.all.is_empty() {
+            return None;
+        }
+        // Parked fetches alone set no timer, and the clock must still be read.
+        let at = earliest([self.timers.next(), self.call_deadlines.next()]);
+        Some(self.clock.wake_at(at.unwrap_or(Instant(u64::MAX)), true))
+    }
+
+    pub fn report(&self) -> QueueReport {
+        self.report
+    }
+
+    /// Counts the calls and reads, of which a shard at rest has none.
+    pub fn unfinished(&self) -> usize {
+        self.calls.len() + self.fetches.len() + self.reads.len() + self.call_deadlines.len()
+    }
+
+    /// Panics if an invariant is broken.
+    pub fn check(&self) {
+        let mut sums = (0, 0);
+        for (key, it) in &self.all {
+            it.queue().inspect(|it| it.check());
+            sums = (
+                sums.0 + it.counted_open,
+                sums.1 + bytes_of(key, it.counted_open),
+            );
+            let mut calls = it.readers.iter().chain(&it.parked).chain(&it.woken);
+            assert!(
+                calls.all(|it| self.calls.contains_key(it)),
+                "{key:?} waits for a call that has ended"
+            );
+        }
+        assert_eq!(
+            sums,
+            (self.report.open, self.report.bytes),
+            "queues are miscounted"
+        );
+        assert_eq!(
+            [self.by_group.len(), self.report.queues as usize],
+            [self.all.len(); 2]
+        );
+    }
+}

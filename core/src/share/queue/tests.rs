@@ -1,0 +1,220 @@
+//! Compares a queue with a model that has one entry for each offset.
+
+use std::collections::BTreeMap;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+use super::*;
+use crate::ids::ConnId;
+use crate::image::Image;
+
+const LOCK_MS: u64 = 3;
+
+#[derive(Clone, Debug)]
+enum Action {
+    /// A member acquires at most so many offsets. They are delivered, or else taken back.
+    Fetch(u8, u64, bool),
+    Acknowledge(u8, Vec<(i64, i64, AcknowledgeType)>),
+    Close(u8),
+    Tick,
+    Skip(i64),
+    Reload,
+}
+
+fn action() -> impl Strategy<Value = Action> {
+    let kind = (0..5i8).prop_map(|it| AcknowledgeType::from_code(it).unwrap());
+    prop_oneof![
+        6 => (0..3u8, 1..9u64, proptest::bool::weighted(0.8)).prop_map(|(who, most, leaves)| Action::Fetch(who, most, leaves)),
+        8 => (0..3u8, vec((0..3i64, 1..3i64, kind), 1..3)).prop_map(|(who, all)| Action::Acknowledge(who, all)),
+        1 => (0..3u8).prop_map(Action::Close),
+        2 => Just(Action::Tick),
+        1 => (0..30i64).prop_map(Action::Skip),
+        1 => Just(Action::Reload),
+    ]
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Entry {
+    count: i16,
+    /// The member, and the time at which its lock ends.
+    lock: Option<(u8, Instant)>,
+}
+
+struct Pair {
+    queue: Queue,
+    config: ShareConfig,
+    now: Instant,
+    open: BTreeMap<i64, Entry>,
+    end: i64,
+}
+
+impl Pair {
+    fn fetch(&mut self, who: u8, records: u64, leaves: bool) {
+        let budget = Budget {
+            records,
+            is_record_limit: true,
+            ..Budget::default()
+        };
+        let available = self
+            .open
+            .iter()
+            .find(|it| it.1.lock.is_none())
+            .map(|it| *it.0);
+        let first =
+            available.or((self.open.len() < self.config.open_max as usize).then_some(self.end));
+        let plan = self.queue.plan(0, i64::MAX, &budget, &self.config);
+        assert_eq!(plan.as_ref().map(|it| it.offsets.start), first);
+        let Some(plan) = plan else {
+            return;
+        };
+        let holder = Arc::new(Holder {
+            group: "g".into(),
+            member: who.to_string(),
+            conn: ConnId(0),
+        });
+        let offsets = plan.offsets.start..plan.offsets.end + if plan.is_throttled { 0 } else { 20 };
+        let (acquired, _) = self
+            .queue
+            .acquire(offsets, &plan, &budget, &holder, &self.config);
+        assert!((1..=records).contains(&acquired.iter().map(|it| len(&it.offsets)).sum()));
+        let until = self.now.plus_millis(LOCK_MS);
+        for range in &acquired {
+            for offset in range.offsets.clone() {
+                assert!(offset == self.end || self.open[&offset].lock.is_none());
+                self.end = self.end.max(offset + 1);
+                let entry = self.open.entry(offset).or_default();
+                assert_eq!(range.count, entry.count + 1);
+                if leaves {
+                    *entry = Entry {
+                        count: range.count,
+                        lock: Some((who, until)),
+                    };
+                }
+            }
+        }
+        if leaves {
+            self.queue.deliver(&acquired, until);
+        } else {
+            self.queue.take_back(&acquired, 1);
+        }
+    }
+
+    fn release(&mut self, is_released: impl Fn(i64, u8, Instant) -> bool) {
+        self.open.retain(|offset, it| {
+            it.lock
+                .take_if(|it| is_released(*offset, it.0, it.1))
+                .is_none()
+                || it.count < self.config.delivery_limit
+        });
+    }
+
+    /// Each range begins so far after the previous one. The first counts from the member's lowest offset.
+    fn acknowledge(&mut self, who: u8, ranges: &[(i64, i64, AcknowledgeType)]) {
+        let holds = |it: &Entry| it.lock.is_some_and(|it| it.0 == who);
+        let mut at = self
+            .open
+            .iter()
+            .find(|it| holds(it.1))
+            .map_or(0, |it| *it.0);
+        let all = Vec::from_iter(ranges.iter().map(|(gap, count, kind)| {
+            at += gap + count;
+            (at - count..at, *kind)
+        }));
+        let is_valid = all
+            .iter()
+            .flat_map(|it| it.0.clone())
+            .all(|it| self.open.get(&it).is_some_and(holds));
+        let until = self.now.plus_millis(LOCK_MS);
+        let outcome = self.queue.acknowledge(
+            &all,
+            &who.to_string(),
+            until,
+            &self.config,
+            &mut QueueReport::default(),
+        );
+        assert_eq!(outcome.is_ok(), is_valid);
+        for (offsets, kind) in all.into_iter().filter(|_| is_valid) {
+            match kind {
+                AcknowledgeType::Release => self.release(|it, _, _| offsets.contains(&it)),
+                AcknowledgeType::Renew => self
+                    .open
+                    .range_mut(offsets)
+                    .for_each(|it| it.1.lock = Some((who, until))),
+                _ => self.open.retain(|it, _| !offsets.contains(it)),
+            }
+        }
+    }
+
+    fn apply(&mut self, action: &Action) {
+        let report = &mut QueueReport::default();
+        match *action {
+            Action::Fetch(who, most, leaves) => self.fetch(who, most, leaves),
+            Action::Acknowledge(who, ref ranges) => self.acknowledge(who, ranges),
+            Action::Close(who) => {
+                self.queue
+                    .release_held(|it| it.member == who.to_string(), &self.config, report);
+                self.release(|_, holder, _| holder == who);
+            }
+            Action::Tick => {
+                let now = self.now.plus_millis(1);
+                self.queue.expire(now, &self.config, report);
+                self.release(|_, _, until| until <= now);
+                self.now = now;
+            }
+            Action::Skip(below) => {
+                self.queue.skip(0..below);
+                self.open
+                    .retain(|offset, it| *offset >= below || it.lock.is_some());
+                self.end = self.end.max(below);
+            }
+            Action::Reload => {
+                self.queue = Queue::load(&self.value()).unwrap();
+                self.open.values_mut().for_each(|it| it.lock = None);
+            }
+        }
+    }
+
+    fn value(&self) -> QueueValue {
+        QueueValue {
+            end: self.queue.end(),
+            open: self.queue.encode_ranges(),
+            ..Default::default()
+        }
+    }
+
+    fn entries(&self) -> BTreeMap<i64, Entry> {
+        let each = self.queue.spans.iter().flat_map(|span| {
+            let lock = span
+                .lock
+                .as_ref()
+                .map(|it| (it.holder.member.parse().unwrap(), it.expires_at.unwrap()));
+            span.range.offsets.clone().map(move |offset| {
+                (
+                    offset,
+                    Entry {
+                        count: span.range.count,
+                        lock,
+                    },
+                )
+            })
+        });
+        each.collect()
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_queue_equals_its_model(actions in vec(action(), 1..120)) {
+        let config = ShareConfig { delivery_limit: 4, open_max: 12, ..ShareConfig::of(&Image::default(), "g") };
+        let mut pair = Pair { queue: Queue::new(0), config, now: Instant(0), open: BTreeMap::new(), end: 0 };
+        for action in &actions {
+            let (value, changes) = (pair.value(), pair.queue.changes());
+            pair.apply(action);
+            pair.queue.check();
+            prop_assert_eq!((&pair.entries(), pair.queue.end()), (&pair.open, pair.end));
+            prop_assert!(pair.queue.open() <= config.open_max);
+            prop_assert!(pair.value() == value || pair.queue.changes() > changes, "a change would not be saved");
+        }
+    }
+}
