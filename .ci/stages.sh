@@ -121,9 +121,11 @@ stage ecosystem everything "Connect, Debezium, an S3 sink, MirrorMaker and Strea
   'broker; held 4 stories 1200 .ci/ecosystem/run'
 stage transactions everything "real clients, and applications that process exactly once while brokers fail" \
   'broker; held 19 "clients and stories" 1200 .ci/transactions/run'
+stage queues everything "share groups with real clients and tools, beside Kafka, under faults and under power cuts" \
+  'broker; held 9 "clients and stories" 1200 .ci/queues/run'
 stage http all_but_pages "the HTTP API against its OpenAPI document, while brokers fail, and at its limits" \
   'broker; held 20 "checks and limits" 900 .ci/http/run'
-stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 28 steps 900 .ci/console/run'
+stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 29 steps 900 .ci/console/run'
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
   'broker; held 38 "mistakes, runs and recipes" 1800 .ci/chaos/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'

@@ -1,7 +1,7 @@
 """A rolling upgrade to the newest feature level and back, under real clients: rolling.py OLD NEW
 
-OLD has level 3, 4 or 5. A second upgrade ends with a transaction and a longer broker session, which
-rule out the way back.
+OLD has level 3, 4 or 5. A second upgrade ends with a transaction, a longer broker session and a share group,
+which rule out the way back.
 """
 
 import json
@@ -24,6 +24,7 @@ from traffic import PARTITIONS, TOPIC, Traffic, settings
 
 NAMED_LISTENERS_SINCE = 4
 TRANSACTIONS_SINCE = 5
+SHARE_GROUPS_SINCE = 7
 SESSION = "broker.session.timeout.ms"
 ALTER_CONFIGS, BROKER = 33, 4
 
@@ -55,6 +56,9 @@ class Rollout:
         self.committed += "committed\n"
         reading = "consume imports --until-end --isolation read_committed"
         wait_until("the committed records alone", lambda: self.seedlog(reading).stdout == self.committed)
+
+    def work(self) -> subprocess.CompletedProcess[str]:
+        return self.seedlog("consume imports --queue workers --until-end")
 
     def lengthen_session(self) -> str | None:
         """Returns the reason of a refusal."""
@@ -92,6 +96,7 @@ def upgrade(rollout: Rollout) -> None:
         refused = rollout.transact("early")
         assert refused.returncode != 0 and "seedlog cluster upgrade" in refused.stderr, refused
     assert "seedlog cluster upgrade" in (why := str(rollout.lengthen_session())), why
+    assert "seedlog cluster upgrade" in (why := rollout.work().stderr), why
     wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
     wait_until("the listeners of all brokers", lambda: advertised_ports(ports[0]) == set(ports))
     rollout.traffic.goes_on("at the newest level")
@@ -117,7 +122,10 @@ def upgrade_for_good(rollout: Rollout) -> None:
     for level, obstacle in (TRANSACTIONS_SINCE - 1, "transaction"), (TRANSACTIONS_SINCE, SESSION):
         refused = rollout.seedlog(f"cluster downgrade --to {level}")
         assert refused.returncode != 0 and obstacle in refused.stderr, refused
-    rollout.traffic.goes_on("after a transaction")
+    assert (worked := rollout.work()).stdout == rollout.committed, worked
+    refused = rollout.seedlog(f"cluster downgrade --to {SHARE_GROUPS_SINCE - 1}")
+    assert refused.returncode != 0 and "share groups" in refused.stderr, refused
+    rollout.traffic.goes_on("after a transaction and a share group")
 
 
 def main(old: str, new: str, root: str) -> None:
@@ -131,7 +139,7 @@ def main(old: str, new: str, root: str) -> None:
         downgrade(rollout, old)
         upgrade_for_good(rollout)
         verdict = judge(rollout.traffic.finish(), root)
-        print(f"   level {rollout.old_level} to the newest, back, and up to a transaction | {verdict} | held")
+        print(f"   level {rollout.old_level} to the newest, back, and up for good | {verdict} | held")
     except BaseException:
         print(*(it.log_end() for it in rollout.brokers), sep="\n")
         raise

@@ -170,6 +170,18 @@ def groups(viewer: Viewer, shop: Shop) -> None:
     held("groups with members, lag and a rebalance that waits; markup in group and client ids stays text")
 
 
+def queues(viewer: Viewer, shop: Shop) -> None:
+    shop.cluster.seedlog("consume", "archive", "--queue", "mailers", "-n", "30")
+    assert viewer.page.request.post(f"{viewer.url}/queues/mailers/topics/archive/receive?timeout=30000").json()
+    viewer.open("groups")
+    viewer.row("mailers").get_by_role("link").first.click()
+    expect(viewer.figure("Lag")).to_have_text(str(ARCHIVED - 30))
+    expect(viewer.card("Members").locator("tbody tr")).to_contain_text([re.compile(r"archive \d")])
+    expect(viewer.card("Queues").locator("tbody td:nth-child(4)", has_text="1")).to_have_count(1)
+    viewer.check("share-group")
+    held("a share group with its member, its open offsets and its lag")
+
+
 def transactions(viewer: Viewer, shop: Shop) -> None:
     viewer.open("transactions")
     viewer.sees("No transaction that you may see is open")

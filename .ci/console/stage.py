@@ -22,7 +22,8 @@ def main(binary: str, class_path: str, folder: Path) -> None:
             actions.run(browser, running, class_path)
             logs.run(browser, running.urls[1].console)
             viewer = Viewer(browser, running.urls[1].console)
-            walk = (pages.cluster, pages.broker, pages.topics, pages.records, search.run, pages.tail, pages.groups)
+            walk = (pages.cluster, pages.broker, pages.topics, pages.records, search.run, pages.tail,
+                    pages.groups, pages.queues)
             try:
                 for step in (*walk, pages.transactions, pages.failures):
                     step(viewer, running)

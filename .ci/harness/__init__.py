@@ -1,4 +1,4 @@
-"""What the stages and the benchmarks share. Only `wire` and `clients` need more than the standard library."""
+"""What the stages and the benchmarks share. Only `wire`, `share` and `clients` need more than the standard library."""
 import sys
 from pathlib import Path
 

@@ -11,9 +11,9 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple, Self
 
-from wire import Client, Reader, array, batch, create, produce, produced, records, text, topic_error
+from wire import Client, Reader, array, batch, create, fetch, fetched, produce, produced, records, text, topic_error
 
-__all__ = ["Reader", "array", "batch", "produce", "produced", "records", "text"]
+__all__ = ["Reader", "array", "batch", "fetch", "fetched", "produce", "produced", "records", "text"]
 
 METADATA, FIND_COORDINATOR, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 3, 10, 17, 18, 36
 CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)

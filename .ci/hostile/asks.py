@@ -128,8 +128,15 @@ def rarer():
         (69, 0, b"\2\2g\0\0", True),
         (74, 0, b"\0", True),
         (75, 0, b"\2\2t\0" + struct.pack(">ib", 1, -1) + b"\0", True),
+        (76, 1, b"\2g\2m" + struct.pack(">i", 1) + bytes(3), True),
+        (77, 1, b"\2\2g\0\0", True),
+        (78, 1, b"\2g\2m" + struct.pack(">i", -1) + bytes(20) + b"\1\1\0", True),
+        (79, 1, b"\2g\2m" + struct.pack(">i", 1) + b"\1\0", True),
         (80, 0, b"\0" + wait + bytes(20) + b"\1\0", True),
         (81, 0, bytes(22), True),
+        (90, 0, b"\2\2g\0\0\0", True),
+        (91, 0, b"\2g\1\0", True),
+        (92, 0, b"\2g\1\0", True),
     ]
 
 
@@ -230,5 +237,14 @@ def arrays_of_one_byte(size):
         (69, 0, items),
         (74, 1, items),
         (75, 0, items),
+        (76, 1, group + b"\2m" + bytes(5) + items),
+        (77, 1, items),
+        (78, 1, group + b"\2m" + bytes(24) + items),
+        (78, 1, group + b"\2m" + bytes(24) + b"\1" + items),
+        (79, 1, group + b"\2m" + bytes(4) + items),
+        (79, 1, group + b"\2m" + bytes(4) + b"\2" + bytes(16) + b"\2" + bytes(4) + b"\2" + bytes(16) + items),
         (80, 0, bytes(25) + items),
+        (90, 0, items),
+        (91, 0, group + items),
+        (92, 0, group + items),
     ]

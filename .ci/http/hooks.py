@@ -36,6 +36,7 @@ RULES_IN_WORDS = re.compile("|".join([
     "give exactly one of|give either offsets|partition_id needs topic_name|offsets name their own",
     "a user name must|without User:|the password (is|must)|principal must name one user",
     "a quota is a whole number",
+    "expected the receipt|is given twice|give receipts",
     "a request may (add|create) 10000 partitions",
     "choose the pattern PREFIXED|the parameter resource_name is missing|host must be an IP address",
 ]))
@@ -88,11 +89,17 @@ def new_instance(operation: str) -> dict[str, str]:
     return {"group": group, "instance": "it"}
 
 
-def new_topic() -> str:
+def new_topic(partitions: int) -> str:
     """A topic that an operation may change or delete."""
     name = f"topic-{next(numbers)}"
-    succeed(ADDRESS, "POST", f"/v3/clusters/{CLUSTER}/topics", {"topic_name": name})
+    succeed(ADDRESS, "POST", f"/v3/clusters/{CLUSTER}/topics", {"topic_name": name, "partitions_count": partitions})
     return name
+
+
+def new_receipts(group: str) -> list[str]:
+    """The receipt of a record that the group holds."""
+    path = f"/queues/{group}/topics/{TOPIC}/receive?timeout=10000"
+    return [it["receipt"] for it in succeed(ADDRESS, "POST", path)]
 
 
 def confine(operation: str, body: dict[str, Any]) -> None:
@@ -126,13 +133,15 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
         # A tail of another topic would wait for ever.
         path["topic"] = TOPIC if mostly(path) else "absent" if operation == "tail" else path["topic"]
         if operation in ("growTopic", "deleteTopic", "alterTopicConfigs", "trimTopic") and path["topic"] == TOPIC:
-            path["topic"] = new_topic()
+            path["topic"] = new_topic(1 if operation == "growTopic" else len(PARTITIONS))
     if "partition" in path:
         path["partition"] = existing(path["partition"], "partition")
     # A sequence of the stateful phase uses the instances that it has created itself.
     is_stateful = case.meta is not None and case.meta.phase.name == "stateful"
     if re.fullmatch(r".{1,249}", str(path.get("instance", ""))) and not is_stateful and mostly(path):
         path |= new_instance(operation)
+    if operation == "acknowledge" and case.body == {"accept": []}:
+        path["group"], case.body = "workers", {"accept": new_receipts("workers")}
     case.path_parameters = path
     if isinstance(case.body, dict):
         case.body = existing(case.body)
@@ -145,7 +154,7 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
         # Otherwise the broker redirects to the console.
         case.headers["Accept"] = "application/json"
     wait = str(case.query.get("timeout", 1000))
-    if operation in ("poll", "readPartition") and re.fullmatch("[0-9]+", wait) and 10 < int(wait) < 2**63:
+    if operation in ("poll", "readPartition", "receive") and re.fullmatch("[0-9]+", wait) and 10 < int(wait) < 2**63:
         case.query["timeout"] = 10
 
 

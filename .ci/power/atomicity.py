@@ -131,15 +131,8 @@ class Run:
         self.moments = answers, others
 
     def start_on(self, image: dict[str, bytes | None]) -> Found:
-        with tempfile.TemporaryDirectory(dir=power.MEMORY) as folder:
-            os.mkdir(f"{folder}/data")
-            power.lay_out(image, self.data, f"{folder}/data")
-            process, port = power.start(self.binary, f"{folder}/data", f"{folder}/log", options=OPTIONS)
-            try:
-                return look(port)
-            finally:
-                process.kill()
-                process.wait()
+        with power.started_on(self.binary, image, self.data, OPTIONS) as port:
+            return look(port)
 
     def check_judge(self) -> int:
         """Returns how many doctored results the judge has rejected."""

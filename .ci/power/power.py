@@ -10,6 +10,7 @@ syncing it must lose records: else this harness sees nothing.
 """
 import argparse
 import collections
+import contextlib
 import os
 import random
 import signal
@@ -87,6 +88,20 @@ def lay_out(image, root, to):
         else:
             with open(path, "wb") as file:
                 file.write(content)
+
+
+@contextlib.contextmanager
+def started_on(binary, image, root, options):
+    """Yields the port of a broker that runs on a copy of the image."""
+    with tempfile.TemporaryDirectory(dir=MEMORY) as folder:
+        os.mkdir(f"{folder}/data")
+        lay_out(image, root, f"{folder}/data")
+        process, port = start(binary, f"{folder}/data", f"{folder}/log", options=options)
+        try:
+            yield port
+        finally:
+            process.kill()
+            process.wait()
 
 
 def read_back(port, topic):

@@ -15,6 +15,10 @@ UNKNOWN_ID = "AAAAAAAAAAAAAAAAAAAAew"
 UNKNOWN_PRODUCER = 1 << 40
 WAIT = {"timeoutMs": 30_000}
 JOIN = {"memberId": "member", "memberEpoch": 0, "rebalanceTimeoutMs": 900_000, "topicPartitions": []}
+# Kafka wants a UUID.
+SHARE_MEMBER = "AAAAAAAAAAAAAAAAAAAAAg"
+SHARE_JOIN = {"memberId": SHARE_MEMBER, "memberEpoch": 0}
+SHARE_FETCH = {"maxRecords": 1, "batchSize": 1, "maxBytes": 1000}
 
 
 class Case(NamedTuple):
@@ -122,6 +126,24 @@ def groups() -> Iterator[Case]:
             yield Case("OffsetCommit", version, name, {**group, "topics": offsets})
 
 
+def share_groups() -> Iterator[Case]:
+    """No topic has a record that a share group could deliver, and only `g-share` has a member."""
+    names = [*GROUPS, "g-share"]
+    yield Case("ShareGroupDescribe", 1, "names", {"groupIds": names, "includeAuthorizedOperations": True})
+    for name in names:
+        group = {"groupId": name}
+        for subject, wanted in ((name, named("topicName", partitions=[0])), (f"{name} all", None)):
+            yield Case("DescribeShareGroupOffsets", 1, subject, {"groups": [{**group, "topics": wanted}]})
+    # With an authorizer, Kafka fails the whole request for the id of an absent topic.
+    first = named("", True, partitions=[{"partitionIndex": 0}])[::2]
+    accept = [{"firstOffset": 1000, "lastOffset": 1000, "acknowledgeTypes": [1]}]
+    accepted = named("", True, partitions=[{"partitionIndex": 0, "acknowledgementBatches": accept}])[::2]
+    for name in ("g-share", "hidden"):
+        member = {"groupId": name, "memberId": "$member"}
+        yield Case("ShareFetch", 2, name, {**member, **SHARE_FETCH, "topics": first})
+        yield Case("ShareAcknowledge", 2, name, {**member, "shareSessionEpoch": 1, "topics": accepted})
+
+
 def cluster() -> Iterator[Case]:
     yield Case("ApiVersions", 4, "", {"clientSoftwareName": "relay", "clientSoftwareVersion": "1"})
     yield Case("DescribeCluster", 2, "", {"includeClusterAuthorizedOperations": True})
@@ -156,6 +178,12 @@ def changes() -> Iterator[Case]:
     for name in TOPICS[:3]:
         join = {**JOIN, "groupId": f"g-{name}-$user", "subscribedTopicNames": [name]}
         yield Case("ConsumerGroupHeartbeat", 1, name, join)
+        yield Case("ShareGroupHeartbeat", 1, name, {**SHARE_JOIN, "groupId": f"g-share-{name}-$user",
+                                                    "subscribedTopicNames": [name]})
+    for name in ("g-queues-$user", "hidden"):
+        starts = named("topicName", partitions=[{"partitionIndex": 0}])
+        yield Case("AlterShareGroupOffsets", 0, name, {"groupId": name, "topics": starts})
+        yield Case("DeleteShareGroupOffsets", 0, name, {"groupId": name, "topics": named("topicName")})
     yield Case("DeleteGroups", 2, "names", {"groupsNames": ["g-doomed-$user", "g-never", "hidden-absent"]})
     yield Case("CreateTopics", 7, "create", {**WAIT, "topics": [new_topic("t-new-$user")]})
     yield Case("Metadata", 13, "create", {"topics": [{"name": "t-auto-$user"}, {"name": "hidden-auto-$user"}]})
@@ -165,4 +193,4 @@ def changes() -> Iterator[Case]:
     yield Case("DeleteTopics", 6, "ids", {**WAIT, "topics": [{"name": None, "topicId": it} for it in ids]})
 
 
-CASES = [*partitions(), *topics(), *groups(), *transactions(), *cluster(), *changes()]
+CASES = [*partitions(), *topics(), *groups(), *share_groups(), *transactions(), *cluster(), *changes()]

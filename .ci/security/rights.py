@@ -7,12 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from admin import Admin
-from cases import CASES, JOIN, UNKNOWN_ID, WAIT, new_topic
+from cases import CASES, JOIN, SHARE_FETCH, SHARE_JOIN, SHARE_MEMBER, UNKNOWN_ID, WAIT, new_topic
 from differences import KNOWN
 from harness.process import wait_until
 from relay import ANY_ACL, Json, Relay
 from servers import ADMIN, kafka, seedlog
 
+GROUP = 32
 SINGLE = {
     "topic": "All Read Write Create Delete Alter Describe DescribeConfigs AlterConfigs",
     "group": "All Read Delete Describe DescribeConfigs AlterConfigs",
@@ -66,6 +67,7 @@ def prepare(relay: Relay) -> dict[str, str]:
     names = ["t-present", "hidden", *(f"t-by-{key}-{user}" for key in ("name", "id") for user in USERS)]
     created = relay.send("CreateTopics", 7, {**WAIT, "topics": [new_topic(it) for it in names]})
     assert has_no_error(created), created
+    ids = {"t-absent": UNKNOWN_ID, **{it["name"]: it["topicId"] for it in created["topics"]}}
 
     def until_accepted(api: str, version: int, body: Json) -> None:
         wait_until(api, lambda: has_no_error(relay.send(api, version, body)))
@@ -87,10 +89,18 @@ def prepare(relay: Relay) -> dict[str, str]:
     })
     join = {**JOIN, "groupId": "g-consumer", "subscribedTopicNames": ["t-present"]}
     wait_until("an assignment", lambda: "topicId" in str(relay.send("ConsumerGroupHeartbeat", 1, join)))
+    # The member sends no heartbeats, and must outlive the comparison.
+    session = [{"name": "share.session.timeout.ms", "value": "900000"}]
+    until_accepted("IncrementalAlterConfigs", 1,
+                   {"resources": [{"resourceType": GROUP, "resourceName": "g-share", "configs": session}]})
+    join = {**SHARE_JOIN, "groupId": "g-share", "subscribedTopicNames": ["t-present"]}
+    wait_until("a share assignment", lambda: "topicId" in str(relay.send("ShareGroupHeartbeat", 1, join)))
+    present = [{"topicId": ids["t-present"], "partitions": [{"partitionIndex": 0}]}]
+    until_accepted("ShareFetch", 2, {**SHARE_FETCH, "groupId": "g-share", "memberId": SHARE_MEMBER, "topics": present})
     # Brokers apply metadata in order, and the topics came after the ACLs.
     acls = sum(len(it["acls"]) for it in relay.send("DescribeAcls", 3, ANY_ACL)["resources"])
     assert acls == sum(map(len, USERS.values())), acls
-    return {"t-absent": UNKNOWN_ID, **{it["name"]: it["topicId"] for it in created["topics"]}}
+    return ids
 
 
 def ask(relay: Relay) -> Answers:
@@ -98,8 +108,9 @@ def ask(relay: Relay) -> Answers:
     names = {topic_id: f"id:{name}" for name, topic_id in ids.items()} | {"A" * 22: ""}
     answers = {}
     for case in CASES:
-        for user in USERS:
-            body = re.sub(r'id:([^"]+)', lambda it: ids[it[1]], json.dumps(case.body).replace("$user", user))
+        for number, user in enumerate(USERS):
+            body = json.dumps(case.body).replace("$user", user).replace("$member", f"member-{number}")
+            body = re.sub(r'id:([^"]+)', lambda it: ids[it[1]], body)
             text = json.dumps(relay.send(case.api, case.version, json.loads(body), user))
             text = re.sub(r'(?<="topicId": ")[^"]+', lambda it: names.get(it[0], "id:new"), text)
             found = set(facts(json.loads(text)))

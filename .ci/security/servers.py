@@ -84,6 +84,8 @@ def kafka(folder: Path, users: list[str]) -> Iterator[int]:
         # The broker reaches its controller without a login.
         "super.users": f"User:{ADMIN};User:ANONYMOUS",
         "log.cleaner.dedupe.buffer.size": 2 << 20,
+        "share.coordinator.state.topic.num.partitions": 1,
+        "group.share.max.session.timeout.ms": 900_000,
     })
     with running:
         wait_until("Kafka", lambda: running.has_printed(jvm.KAFKA_IS_READY), LIMIT_SECONDS)

@@ -3,10 +3,8 @@
 A worker is a JVM with one instance of each application. Each round makes one fault of a broker and one of a worker. The
 faults last until every application has committed input that was written after they began.
 """
-import itertools
 import logging
 import os
-import random
 import subprocess
 import sys
 import time
@@ -21,9 +19,10 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import network
 from harness.broker import configs
 from harness.clients import PARTITIONS, Reader, impatient, is_stable, read
-from harness.cluster import NODES, Cluster
+from harness.cluster import Cluster
 from harness.network import WORKERS
 from harness.process import LIMIT_SECONDS, Process, bound, wait_until
+from harness.rounds import suffer
 from outputs import STREAMS, judge, number
 
 APPLICATIONS = ("copier-classic", "copier-consumer", STREAMS)
@@ -36,9 +35,6 @@ SETTINGS: dict[str, object] = {
     "group.consumer.min.heartbeat.interval.ms": 500,
     "group.consumer.heartbeat.interval.ms": 500,
 }
-# Four rounds have each fault once, and twenty have each pair.
-BROKER_FAULTS = ("killed", "paused", "cut off", "cut off from its peers", None)
-WORKER_FAULTS = ("paused", "cut off", "killed", None)
 # A value in the state topic has its state after its version, producer id, epoch and timeout.
 STATE_AT, PREPARE_COMMIT, PREPARE_ABORT = 16, 2, 3
 
@@ -94,26 +90,6 @@ class Story:
         self.wait(f"full ISRs {when}", has_full_isrs)
         self.goes_on(when)
 
-    def suffer(self, seconds: float) -> Counter[str]:
-        """Returns how often each fault was made."""
-        end, made = time.monotonic() + seconds, Counter[str]()
-        rounds = zip(itertools.cycle(BROKER_FAULTS), itertools.cycle(WORKER_FAULTS))
-        for count, (broker_fault, worker_fault) in enumerate(rounds):
-            if count >= len(WORKER_FAULTS) and time.monotonic() > end:
-                break
-            broker, worker, began = random.choice(NODES), random.choice(WORKERS), time.monotonic()
-            what = f"broker {broker} is {broker_fault or 'well'} and worker {worker} is {worker_fault or 'well'}"
-            with (network.failing(self.brokers.brokers[broker], broker, broker_fault),
-                  network.failing(self.workers[worker], worker, worker_fault)):
-                self.goes_on(f"while {what}")
-                counters, stall = network.dropped_packets(), time.monotonic() - began
-                assert not counters or any(counters), f"no packet is dropped while {what}"
-                network.heal()
-            self.recovers(f"after {what}")
-            made.update(f"{who} {it}" for who, it in (("broker", broker_fault), ("worker", worker_fault)) if it)
-            print(f"   {what}: all commit again after {stall:.0f} s", flush=True)
-        return made
-
     def finish(self) -> None:
         """Kills the workers once they have processed all input. No transaction may then stay open."""
         def is_complete() -> bool:
@@ -150,9 +126,8 @@ def play(binary: str, folder: Path, seconds: float) -> None:
             brokers.create(topic, len(PARTITIONS))
         story = Story(brokers, {it: start(it) for it in WORKERS})
         story.recovers("at first")
-        made = story.suffer(seconds)
+        suffer(story, {host: [it] for host, it in story.workers.items()}, seconds)
         story.finish()
-        print(f"   {made.total()} faults: {', '.join(f'{name} {count}' for name, count in sorted(made.items()))}")
         for name in APPLICATIONS:
             print(f"   {name} | {story.verdict(name)} | held", flush=True)
 
