@@ -1,108 +1,45 @@
 //! `seedlog consume`: fetches the records of topics and prints them, optionally as a member of a group.
 
 mod member;
+mod reader;
 mod worker;
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 use std::{mem, slice, thread};
 
-use clap::Args;
 use indicatif::ProgressBar;
-use rustix::event::PollFlags;
 use rustix::fs::{fstat, FileType};
-use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use seedlog_client::error::{check_code, with_retries, ClientError};
 use seedlog_client::filter::Filter;
-use seedlog_client::position::Position;
-use seedlog_client::records::{fetch_topics_request, isolation, READ_LIMITS};
+use seedlog_client::records::{fetch_topics_request, READ_LIMITS};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    check_topic_id, describe_partitions, describe_topic, isolated_offsets, offsets, Isolation,
-    EARLIEST, LATEST,
+    check_topic_id, describe_partitions, describe_topic, offsets, EARLIEST,
 };
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
-use seedlog_net::consumer::{read_partition, ReadError};
+use seedlog_net::consumer::read_partition;
 use seedlog_net::records::Record;
 
-use crate::advice::with_advice;
 use crate::error::CommandError;
 use crate::group::name::find_group;
-use crate::interrupt::stop_signal;
 use crate::output::{print_line, progress};
-use crate::record_text::{separator, Format, Printer};
-use crate::target::Target;
+use crate::record_text::Format;
 use crate::topic::names;
 use member::GroupMember;
-
-#[derive(Args, Debug)]
-pub struct Consume {
-    /// Topic names, or patterns such as 'logs-*'. With several or with a pattern, JSON and --meta also print the topic.
-    #[arg(required = true, value_name = "TOPIC")]
-    pub topics: Vec<String>,
-    /// Print only the records that match: a text, or comparisons such as 'user.id = 12 and header.env = prod'. A group
-    /// also commits the others.
-    #[arg(long, value_name = "EXPRESSION")]
-    pub filter: Option<Filter>,
-    /// Where to start in each partition: start, end, an offset, -10 for the last ten, an age (10m, 2h), or a time
-    /// (2026-12-19T18:00:00Z).
-    #[arg(long, default_value = "start", allow_negative_numbers = true)]
-    pub from: Position,
-    /// The same as --from start, which is the default.
-    #[arg(long, conflicts_with = "from")]
-    pub from_beginning: bool,
-    /// Stop after this many records.
-    #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = count)]
-    pub count: Option<u64>,
-    /// Join this consumer group, resume from its committed offsets, and commit what was printed. --from then applies
-    /// only to partitions without a committed offset.
-    #[arg(long, short = 'g', conflicts_with = "partition")]
-    pub group: Option<String>,
-    /// Join this share group, take records beside its other workers, and accept what was printed. --from then applies
-    /// only to partitions that the group has never read, and only if it has no members.
-    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "filter", "isolation"])]
-    pub queue: Option<String>,
-    /// Read only this partition.
-    #[arg(long, short = 'p')]
-    pub partition: Option<i32>,
-    /// Stop at the end instead of waiting for more.
-    #[arg(long)]
-    pub until_end: bool,
-    /// read_committed leaves out aborted transactions, and ends before the first open one. read_uncommitted prints all.
-    #[arg(long, alias = "isolation-level", value_name = "LEVEL", default_value = "read_uncommitted", value_parser = isolation)]
-    pub isolation: Isolation,
-    /// Print partition, offset, timestamp and key before the value, tab-separated.
-    #[arg(long)]
-    pub meta: bool,
-    /// Print the key and this separator before the value.
-    #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = separator)]
-    pub key_separator: Option<String>,
-    /// Output format. On a terminal, control characters are escaped.
-    #[arg(long, short = 'o', default_value = "lines")]
-    pub format: Format,
-    #[command(flatten)]
-    pub target: Target,
-}
-
-fn count(text: &str) -> Result<u64, &'static str> {
-    let count = text.parse().ok().filter(|it| *it > 0);
-    count.ok_or("expected a number, 1 or greater")
-}
+#[cfg(test)]
+use reader::report_error;
+pub use reader::Consume;
+use reader::{check_output_open, unreadable, watch_signals, Printed, Reader, IDLE};
 
 /// The interval at which the consumer checks for added partitions.
 const METADATA_REFRESH: Duration = Duration::from_secs(30);
-
-/// How long the consumer waits for an unreadable offset. A cluster repairs the leader's log, or elects another leader.
-const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The pause of a consumer that has nothing to read.
-const IDLE: Duration = Duration::from_millis(100);
 
 /// The records that a fetch has returned for one partition.
 struct Fetched {
@@ -122,87 +59,6 @@ struct FetchResult {
     error: Option<ClientError>,
     /// A partition has failed, permanently or until its repair.
     has_failure: bool,
-}
-
-/// For each partition, the offset that could not be read, and the time of the first failure.
-#[derive(Debug, Default)]
-struct Repairs(BTreeMap<i32, (i64, Instant)>);
-
-impl Repairs {
-    /// Whether the consumer should keep waiting for a repair after this error. Other partitions are read meanwhile.
-    fn awaits(&mut self, index: i32, offset: i64, failure: &ClientError, now: Instant) -> bool {
-        if failure.code() != ErrorCode::KafkaStorageError {
-            return false;
-        }
-        if self.0.get(&index).is_none_or(|it| it.0 != offset) {
-            report_error(&format!("{}; waiting for its repair", with_advice(failure)));
-            self.0.insert(index, (offset, now));
-        }
-        now < self.0[&index].1 + REPAIR_TIMEOUT
-    }
-}
-
-/// The state of one topic.
-struct Reader<'a> {
-    options: &'a Consume,
-    topic: TopicRef,
-    /// The end offsets when the command began.
-    ends: BTreeMap<i32, i64>,
-    /// The next offset of each partition that is read.
-    next: BTreeMap<i32, i64>,
-    repairs: Repairs,
-}
-
-/// The output of all topics.
-struct Printed {
-    /// Records that may still be printed.
-    left: u64,
-    bar: ProgressBar,
-}
-
-impl Consume {
-    fn printer<'a>(&'a self, topic: &'a str) -> Printer<'a> {
-        Printer {
-            format: self.format,
-            topic: self.names_topics().then_some(topic),
-            meta: self.meta,
-            separator: self.key_separator.as_deref(),
-            is_terminal: io::stdout().is_terminal(),
-        }
-    }
-
-    fn names_topics(&self) -> bool {
-        self.topics.len() > 1 || names::is_pattern(&self.topics[0])
-    }
-}
-
-impl Reader<'_> {
-    fn open<'a>(
-        client: &mut Client,
-        options: &'a Consume,
-        name: String,
-    ) -> Result<(Reader<'a>, TopicMetadata), ClientError> {
-        let metadata = describe_partitions(client, &name, options.partition)?;
-        let reader = Reader {
-            options,
-            topic: TopicRef {
-                name,
-                id: metadata.id,
-            },
-            ends: isolated_offsets(client, &metadata, LATEST, options.isolation)?,
-            next: BTreeMap::new(),
-            repairs: Repairs::default(),
-        };
-        Ok((reader, metadata))
-    }
-
-    /// With `--until-end`, drops the partitions that have reached their end.
-    fn keep_unread(&mut self) {
-        if self.options.until_end {
-            self.next
-                .retain(|index, offset| *offset < self.ends.get(index).copied().unwrap_or(0));
-        }
-    }
 }
 
 /// The reader of a pipe may print to the same terminal, so only output into a file gets a bar.
@@ -323,12 +179,6 @@ fn consume_as_member(
     }
 }
 
-/// Returns a function that tells whether a signal has asked the command to stop.
-fn watch_signals() -> Result<impl Fn() -> bool, CommandError> {
-    let stop = stop_signal().map_err(|e| CommandError::io("cannot install signal handlers", e))?;
-    Ok(move || is_ready(&stop, PollFlags::IN).is_ok_and(|is| is))
-}
-
 /// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at the end offsets.
 fn consume_in_group(
     client: &mut Client,
@@ -353,14 +203,6 @@ fn consume_in_group(
         }
     }
     Ok(())
-}
-
-/// Detects a closed output pipe. Without new records, no write would notice it.
-fn check_output_open() -> Result<(), CommandError> {
-    match is_ready(&io::stdout(), PollFlags::empty()) {
-        Ok(true) => Err(CommandError::output(ErrorKind::BrokenPipe.into())),
-        _ => Ok(()),
-    }
 }
 
 /// Fetches once and prints the records. There must be a reader.
@@ -550,36 +392,9 @@ fn decoded(
     })
 }
 
-fn unreadable(what: &str, error: ReadError) -> ClientErrorKind {
-    ClientErrorKind::Malformed(match error {
-        ReadError::Malformed(why) => why.into(),
-        ReadError::Decompression { base_offset } => {
-            format!("{what}: cannot decompress the batch at offset {base_offset}")
-        }
-    })
-}
-
-/// The test harness captures only what the macros print.
-#[cfg(test)]
-fn report_error(text: &str) {
-    eprintln!("{text}");
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn each_damaged_offset_has_its_own_repair_timeout() {
-        let (mut repairs, now) = (Repairs::default(), Instant::now());
-        let [damaged, other] = [ErrorCode::KafkaStorageError, ErrorCode::CorruptMessage]
-            .map(|it| ClientError::broker(it, "", None));
-        assert!(!repairs.awaits(0, 5, &other, now));
-        assert!(repairs.awaits(0, 5, &damaged, now));
-        let later = [(1, 5), (0, 5), (0, 6)]
-            .map(|it| repairs.awaits(it.0, it.1, &damaged, now + REPAIR_TIMEOUT));
-        assert_eq!(later, [true, false, true]);
-    }
 
     #[test]
     fn reading_goes_on_behind_what_was_deleted_and_never_back() {

@@ -21,7 +21,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::{is_fenced, Offsets, TopicPartition};
 
-use super::{check_output_open, unreadable, watch_signals, Printed, Reader, IDLE};
+use super::reader::{check_output_open, unreadable, watch_signals, Printed, Reader, IDLE};
 use crate::advice::with_advice;
 use crate::error::CommandError;
 use crate::group::name::find_group;

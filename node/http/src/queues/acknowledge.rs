@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{json, Value};
 use tokio::task::JoinSet;
 
-use super::send_outcomes;
+use super::worker::send_outcomes;
 use crate::call::Call;
 use crate::client::Client;
 use crate::error::ApiError;

@@ -28,7 +28,7 @@ use tokio::task::{spawn_local, LocalSet};
 use tokio::time::sleep;
 use tracing::Level;
 
-use super::{new_worker, send_outcomes};
+use super::worker::{new_worker, send_outcomes};
 use crate::brokers::Brokers;
 use crate::client::Client;
 use crate::error::{check, ApiError};

@@ -16,7 +16,7 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, Instant};
 
 use super::acknowledge::{Receipt, RECEIPTS_MAX};
-use super::{new_worker, send_outcomes};
+use super::worker::{new_worker, send_outcomes};
 use crate::call::{Call, Format};
 use crate::client::{Client, BACKOFF};
 use crate::error::{check, ApiError};
