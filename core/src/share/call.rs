@@ -78,6 +78,11 @@ pub struct Call {
 }
 
 impl Call {
+    /// The holder and the progress of a call that fetches.
+    pub fn as_fetch(&mut self) -> Option<(&Arc<Holder>, &mut Fetch)> {
+        Some((&self.holder, self.fetch.as_mut()?))
+    }
+
     /// Tells the gateway how much a fetch holds while it waits for its saves.
     pub fn report_acquired(&self, turn: &mut Turn) {
         let records = self.parts.iter().flat_map(|it| &it.delivery.records);

@@ -42,10 +42,7 @@ impl Queues {
             QueueRequest::Acknowledge(parts) => {
                 let call = self.open_call(caller, holder.clone(), None);
                 for (id, all) in parts {
-                    let key = QueueKey {
-                        id,
-                        group: holder.group.clone(),
-                    };
+                    let key = QueueKey::new(id, &holder.group);
                     let outcome = self.acknowledge(turn, storage, &key, &holder, all);
                     let part = Part {
                         id,
@@ -125,10 +122,7 @@ impl Queues {
             .by_group
             .range((holder.group.clone(), PartitionId::default())..);
         for (group, id) in from.take_while(|it| it.0 == holder.group) {
-            let key = QueueKey {
-                id: *id,
-                group: group.clone(),
-            };
+            let key = QueueKey::new(*id, group);
             let Some(hosted) = self.all.get_mut(&key) else {
                 continue;
             };

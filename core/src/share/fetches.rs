@@ -13,30 +13,20 @@ impl Queues {
     /// Visits the partitions of a fetch until one needs a read, or until the fetch is complete.
     pub(super) fn advance(&mut self, turn: &mut Turn, storage: &Storage, id: CallId) {
         loop {
-            let Some(Call {
-                holder,
-                fetch: Some(fetch),
-                ..
-            }) = self.calls.get_mut(&id)
-            else {
+            let Some((holder, fetch)) = self.calls.get_mut(&id).and_then(Call::as_fetch) else {
                 return;
             };
             if fetch.phase != Phase::Reading {
                 return;
             }
             let next = fetch.request.partitions.get(fetch.next).copied();
-            let group = holder.group.clone();
-            let Some((partition, is_added)) = next.filter(|_| fetch.budget.records > 0) else {
+            let next = next.map(|(id, is_added)| (QueueKey::new(id, &holder.group), is_added));
+            let Some((key, is_added)) = next.clone().filter(|_| fetch.budget.records > 0) else {
                 // This queue may have passed the turn to read to this fetch.
-                self.touched
-                    .extend(next.map(|(id, _)| QueueKey { id, group }));
+                self.touched.extend(next.map(|(key, _)| key));
                 fetch.phase = Phase::Saving;
                 self.calls[&id].report_acquired(turn);
                 return self.respond_if_saved(turn, id);
-            };
-            let key = QueueKey {
-                id: partition,
-                group,
             };
             match self.visit(turn, storage, id, &key, is_added) {
                 Ok(true) => return,
@@ -79,13 +69,8 @@ impl Queues {
         let replica = self.leading(turn, storage, key)?;
         self.load(turn, key, replica)?;
         let (now, is_full) = (self.clock.time(), self.is_full());
-        let (
-            Some(hosted),
-            Some(Call {
-                fetch: Some(fetch), ..
-            }),
-        ) = (self.all.get_mut(key), self.calls.get(&id))
-        else {
+        let call = self.calls.get_mut(&id).and_then(Call::as_fetch);
+        let Some((hosted, (_, fetch))) = self.all.get_mut(key).zip(call) else {
             return Ok(false);
         };
         hosted.used_at = now;
@@ -110,10 +95,7 @@ impl Queues {
         let (now, group) = (self.clock.time(), &call.holder.group);
         call.parts.retain(|part| {
             let acquired = &part.delivery.acquired;
-            let key = QueueKey {
-                id: part.id,
-                group: group.clone(),
-            };
+            let key = QueueKey::new(part.id, group);
             let hosted = self
                 .all
                 .get_mut(&key)
@@ -142,10 +124,7 @@ impl Queues {
     pub(super) fn respond_to_fetch(&mut self, turn: &mut Turn, id: CallId, mut call: Call) {
         self.hand_out(turn, &mut call);
         let (parts, group) = (std::mem::take(&mut call.parts), call.holder.group.clone());
-        let key = |id| QueueKey {
-            id,
-            group: group.clone(),
-        };
+        let key = |id| QueueKey::new(id, &group);
         let Some(fetch) = &mut call.fetch else {
             return;
         };
@@ -185,19 +164,11 @@ impl Queues {
 
     /// Removes a parked fetch from all its queues.
     fn unpark(&mut self, id: CallId) {
-        let Some(Call {
-            holder,
-            fetch: Some(fetch),
-            ..
-        }) = self.calls.get_mut(&id)
-        else {
+        let Some((holder, fetch)) = self.calls.get_mut(&id).and_then(Call::as_fetch) else {
             return;
         };
         for (partition, _) in std::mem::take(&mut fetch.request.partitions) {
-            let key = QueueKey {
-                id: partition,
-                group: holder.group.clone(),
-            };
+            let key = QueueKey::new(partition, &holder.group);
             // The last one to leave lets the queue set its timer for eviction.
             if self
                 .all
@@ -251,10 +222,7 @@ impl Queues {
             }
             Phase::Parked => self.unpark(id),
             Phase::Woken(partition) => {
-                let key = QueueKey {
-                    id: partition,
-                    group: holder.group.clone(),
-                };
+                let key = QueueKey::new(partition, &holder.group);
                 if self
                     .all
                     .get_mut(&key)

@@ -51,6 +51,13 @@ pub struct QueueKey {
     pub group: Arc<str>,
 }
 
+impl QueueKey {
+    pub fn new(id: PartitionId, group: &Arc<str>) -> QueueKey {
+        let group = group.clone();
+        QueueKey { id, group }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub enum State {
     Loading,

@@ -54,15 +54,8 @@ impl Queues {
         plan: Plan,
         replica: &Replica,
     ) {
-        let (
-            Some(hosted),
-            Some(Call {
-                holder,
-                fetch: Some(fetch),
-                ..
-            }),
-        ) = (self.all.get(key), self.calls.get(&id))
-        else {
+        let call = self.calls.get_mut(&id).and_then(Call::as_fetch);
+        let Some((hosted, (holder, fetch))) = self.all.get(key).zip(call) else {
             return;
         };
         let wanted = PartitionFetch {
@@ -82,7 +75,8 @@ impl Queues {
             plan: Some(plan),
             end: hosted.visible_end(replica),
         };
-        self.ask(turn, read, holder.conn, request);
+        let conn = holder.conn;
+        self.ask(turn, read, conn, request);
     }
 
     /// Looks up where a new queue begins.
@@ -170,12 +164,7 @@ impl Queues {
         else {
             return;
         };
-        let Some(Call {
-            holder,
-            fetch: Some(fetch),
-            ..
-        }) = self.calls.get_mut(&id)
-        else {
+        let Some((holder, fetch)) = self.calls.get_mut(&id).and_then(Call::as_fetch) else {
             return;
         };
         if fetch.phase != Phase::Reading {

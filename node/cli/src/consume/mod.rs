@@ -1,6 +1,7 @@
 //! `seedlog consume`: fetches the records of topics and prints them, optionally as a member of a group.
 
 mod member;
+mod options;
 mod reader;
 mod worker;
 
@@ -33,9 +34,9 @@ use crate::output::{print_line, progress};
 use crate::record_text::Format;
 use crate::topic::names;
 use member::GroupMember;
+pub use options::Consume;
 #[cfg(test)]
 use reader::report_error;
-pub use reader::Consume;
 use reader::{check_output_open, unreadable, watch_signals, Printed, Reader, IDLE};
 
 /// The interval at which the consumer checks for added partitions.
@@ -354,7 +355,7 @@ fn result_of(
         result.has_failure |= outcome.is_err();
         match outcome {
             Ok(part) => {
-                repairs.0.remove(&part.index);
+                repairs.end(part.index);
                 result.partitions.push(part)
             }
             Err(failure)

@@ -1,85 +1,25 @@
-//! The options of `seedlog consume`, and the state that all its ways of reading share.
+//! The state that all ways of reading share in `seedlog consume`.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, IsTerminal};
+use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
-use clap::Args;
 use indicatif::ProgressBar;
 use rustix::event::PollFlags;
 use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::{ClientError, ClientErrorKind};
-use seedlog_client::filter::Filter;
-use seedlog_client::position::Position;
-use seedlog_client::records::isolation;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{describe_partitions, isolated_offsets, Isolation, LATEST};
+use seedlog_client::topics::{describe_partitions, isolated_offsets, LATEST};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::ReadError;
 
+use super::options::Consume;
 use crate::advice::with_advice;
 use crate::error::CommandError;
 use crate::interrupt::stop_signal;
-use crate::record_text::{separator, Format, Printer};
-use crate::target::Target;
-use crate::topic::names;
-
-#[derive(Args, Debug)]
-pub struct Consume {
-    /// Topic names, or patterns such as 'logs-*'. With several or with a pattern, JSON and --meta also print the topic.
-    #[arg(required = true, value_name = "TOPIC")]
-    pub topics: Vec<String>,
-    /// Print only the records that match: a text, or comparisons such as 'user.id = 12 and header.env = prod'. A group
-    /// also commits the others.
-    #[arg(long, value_name = "EXPRESSION")]
-    pub filter: Option<Filter>,
-    /// Where to start in each partition: start, end, an offset, -10 for the last ten, an age (10m, 2h), or a time
-    /// (2026-12-19T18:00:00Z).
-    #[arg(long, default_value = "start", allow_negative_numbers = true)]
-    pub from: Position,
-    /// The same as --from start, which is the default.
-    #[arg(long, conflicts_with = "from")]
-    pub from_beginning: bool,
-    /// Stop after this many records.
-    #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = count)]
-    pub count: Option<u64>,
-    /// Join this consumer group, resume from its committed offsets, and commit what was printed. --from then applies
-    /// only to partitions without a committed offset.
-    #[arg(long, short = 'g', conflicts_with = "partition")]
-    pub group: Option<String>,
-    /// Join this share group, take records beside its other workers, and accept what was printed. --from then applies
-    /// only to partitions that the group has never read, and only if it has no members.
-    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "filter", "isolation"])]
-    pub queue: Option<String>,
-    /// Read only this partition.
-    #[arg(long, short = 'p')]
-    pub partition: Option<i32>,
-    /// Stop at the end instead of waiting for more.
-    #[arg(long)]
-    pub until_end: bool,
-    /// read_committed leaves out aborted transactions, and ends before the first open one. read_uncommitted prints all.
-    #[arg(long, alias = "isolation-level", value_name = "LEVEL", default_value = "read_uncommitted", value_parser = isolation)]
-    pub isolation: Isolation,
-    /// Print partition, offset, timestamp and key before the value, tab-separated.
-    #[arg(long)]
-    pub meta: bool,
-    /// Print the key and this separator before the value.
-    #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = separator)]
-    pub key_separator: Option<String>,
-    /// Output format. On a terminal, control characters are escaped.
-    #[arg(long, short = 'o', default_value = "lines")]
-    pub format: Format,
-    #[command(flatten)]
-    pub target: Target,
-}
-
-fn count(text: &str) -> Result<u64, &'static str> {
-    let count = text.parse().ok().filter(|it| *it > 0);
-    count.ok_or("expected a number, 1 or greater")
-}
 
 /// How long the consumer waits for an unreadable offset. A cluster repairs the leader's log, or elects another leader.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
@@ -89,7 +29,7 @@ pub const IDLE: Duration = Duration::from_millis(100);
 
 /// For each partition, the offset that could not be read, and the time of the first failure.
 #[derive(Debug, Default)]
-pub struct Repairs(pub BTreeMap<i32, (i64, Instant)>);
+pub struct Repairs(BTreeMap<i32, (i64, Instant)>);
 
 impl Repairs {
     /// Whether the consumer should keep waiting for a repair after this error. Other partitions are read meanwhile.
@@ -102,6 +42,11 @@ impl Repairs {
             self.0.insert(index, (offset, now));
         }
         now < self.0[&index].1 + REPAIR_TIMEOUT
+    }
+
+    /// Ends the wait for a partition that could be read.
+    pub fn end(&mut self, index: i32) {
+        self.0.remove(&index);
     }
 }
 
@@ -121,22 +66,6 @@ pub struct Printed {
     /// Records that may still be printed.
     pub left: u64,
     pub bar: ProgressBar,
-}
-
-impl Consume {
-    pub fn printer<'a>(&'a self, topic: &'a str) -> Printer<'a> {
-        Printer {
-            format: self.format,
-            topic: self.names_topics().then_some(topic),
-            meta: self.meta,
-            separator: self.key_separator.as_deref(),
-            is_terminal: io::stdout().is_terminal(),
-        }
-    }
-
-    pub fn names_topics(&self) -> bool {
-        self.topics.len() > 1 || names::is_pattern(&self.topics[0])
-    }
 }
 
 impl Reader<'_> {

@@ -135,8 +135,8 @@ const TRANSACTION_FLOORS: &[(&str, u64)] = &[
     ("transaction-fenced", 25),
     ("transaction-timed-out", 20),
 ];
-/// The rare events of transactions. Each must happen once in 120 seeds with transactions.
-const RARE_IN_TRANSACTIONS: [&str; 2] = ["late-end-refused", "void-grant"];
+/// The floors of 120 seeds with transactions, for their rare events.
+const RARE_IN_TRANSACTIONS: &[(&str, u64)] = &[("late-end-refused", 1), ("void-grant", 1)];
 /// The floors of eight seeds with the HTTP API's producer.
 const HTTP_FLOORS: &[(&str, u64)] = &[
     ("http-acknowledged", 1_500),
@@ -188,17 +188,17 @@ const OPEN_APIS: [i16; 5] = [
 ];
 
 /// Returns `SECURITY_FLOORS`, and floors that require each API to be allowed and, if it needs a right, denied.
-fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
+fn security_floors() -> Vec<(&'static str, u64)> {
     let apis = COUNTERS.iter().flat_map(|(key, [allowed, denied])| {
         [Some(allowed), (!OPEN_APIS.contains(key)).then_some(denied)]
     });
     let apis = apis.flatten().map(|name| (*name, 5));
-    apis.chain(SECURITY_FLOORS.iter().copied())
+    apis.chain(SECURITY_FLOORS.iter().copied()).collect()
 }
 
 /// Returns a line for each counter that is below its floor for this number of seeds.
 pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
-    let count = |name| counters.get(name).copied().unwrap_or(0);
+    let count = |name: &str| counters.get(name).copied().unwrap_or(0);
     let rare = RARE
         .into_iter()
         .chain(FEATURE_COUNTERS)
@@ -209,12 +209,21 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
         .chain(Cue::GENERAL.iter().map(|it| it.name()));
     let floors = names.map(|name| (name, 1)).chain(FLOORS.iter().copied());
     let floors = floors.map(|(name, floor)| (name, floor * seeds / 40));
-    let of_security =
-        security_floors().map(|(name, floor)| (name, floor * (count("with-security") / 40)));
-    let mut short = short_of(floors.chain(of_security).chain(rare), counters);
-    short.extend(too_few_transactions(counters));
-    short.extend(too_few_with("with-http", 8, HTTP_FLOORS, counters));
-    short.extend(too_few_with("with-queues", 40, QUEUE_FLOORS, counters));
+    let with = |feature, seeds, floors: &[(&'static str, u64)]| {
+        let times = count(feature) / seeds;
+        Vec::from_iter(floors.iter().map(|(name, floor)| (*name, floor * times)))
+    };
+    let of_features = [
+        with("with-security", 40, &security_floors()),
+        with("with-transactions", 40, TRANSACTION_FLOORS),
+        with("with-transactions", 120, RARE_IN_TRANSACTIONS),
+        with("with-http", 8, HTTP_FLOORS),
+        with("with-queues", 40, QUEUE_FLOORS),
+    ];
+    let all = floors.chain(rare).chain(of_features.concat());
+    let short = all.filter(|(name, floor)| count(name) < *floor);
+    let mut short =
+        Vec::from_iter(short.map(|(name, floor)| format!("{name}: {} of {floor}", count(name))));
     let retriable = count("retriable-error");
     let responses = count("response-under-faults");
     if retriable * RETRIABLE_ONE_IN > responses {
@@ -224,38 +233,4 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
         ));
     }
     short
-}
-
-/// Returns a line for each counter that is below its floor for the seeds with transactions.
-fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
-    let seeds = counters.get("with-transactions").copied().unwrap_or(0);
-    let floors = TRANSACTION_FLOORS.iter();
-    let floors = floors.map(|(name, floor)| (*name, floor * (seeds / 40)));
-    let rare = RARE_IN_TRANSACTIONS.map(|name| (name, seeds / 120));
-    short_of(floors.chain(rare), counters)
-}
-
-/// Returns a line for each counter that is below its floor for the seeds with a feature. `floors` count for `per` seeds.
-fn too_few_with(
-    feature: &str,
-    per: u64,
-    floors: &[(&'static str, u64)],
-    counters: &BTreeMap<&str, u64>,
-) -> Vec<String> {
-    let times = counters.get(feature).copied().unwrap_or(0) / per;
-    short_of(
-        floors.iter().map(|(name, floor)| (*name, floor * times)),
-        counters,
-    )
-}
-
-fn short_of(
-    floors: impl Iterator<Item = (&'static str, u64)>,
-    counters: &BTreeMap<&str, u64>,
-) -> Vec<String> {
-    let short = floors.filter_map(|(name, floor)| {
-        let count = counters.get(name).copied().unwrap_or(0);
-        (count < floor).then(|| format!("{name}: {count} of {floor}"))
-    });
-    short.collect()
 }
