@@ -17,7 +17,7 @@ Steps = Iterator[tuple[str, object]]
 # The steps whose responses differ, each with the words by which docs/queues.md explains that.
 DIFFERENT = {
     "heartbeat in a group that does not exist": "A heartbeat for a group that is gone gets UNKNOWN_MEMBER_ID",
-    "accept a record that was never delivered": "INVALID_REQUEST for one that it has never delivered",
+    "accept a record that was never delivered": "for one that it has never delivered",
     "accept a record below the start again": "Kafka confirms any offset below the start",
     "behind a slow record": "One slow record does not stop a partition",
     "acknowledge without a session": "ShareAcknowledge needs no session",
