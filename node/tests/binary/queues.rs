@@ -3,13 +3,11 @@
 use std::fs::File;
 use std::process::Stdio;
 
+use crate::cluster::{consumed, produce};
 use crate::metrics::value;
+use crate::operate::{racked, run, succeeds, wait_for_output};
 use crate::process::*;
 use crate::security::Site;
-
-fn run(broker: &Broker, line: &str) -> String {
-    client(broker, &words(line))
-}
 
 /// Starts a broker whose topic `t` has the records 0 to 9.
 fn with_jobs(site: &Site) -> Broker {
@@ -86,6 +84,31 @@ fn a_share_group_is_reset_and_deleted() {
     run(&broker, "group rm g");
     assert_eq!(run(&broker, "group ls"), "");
     assert_eq!(run(&broker, "consume t --queue g --from 5 -n 1"), "5\n");
+}
+
+#[test]
+fn a_queue_delivers_the_records_whose_offsets_an_unclean_election_reuses() {
+    let data = scratch_dir("queue-unclean");
+    let [mut one, mut two, three] = [1, 2, 3].map(|id| racked(&data, 8330, id)).map(ready);
+    let work = |broker| consumed(broker, " --queue g");
+    run(
+        &three,
+        "topic create t --partitions 1 --config min.insync.replicas=1",
+    );
+    run(&three, "cluster reassign t --replicas 1,2 --wait");
+    produce(&three, 0..10);
+    assert_eq!(work(&three), Vec::from_iter(0..10));
+    stop(&mut two, "-KILL");
+    wait_for_output(&three, "cluster status --why t", "isr=1\n");
+    produce(&three, 10..20);
+    assert_eq!(work(&three), Vec::from_iter(10..20));
+    stop(&mut one, "-KILL");
+    let _two = ready(racked(&data, 8330, 2));
+    wait_for_output(&three, "cluster status --why t", "start broker 1");
+    succeeds(&three, "cluster elect t/0 --unclean");
+    // The log grows beyond the queue's end, so only the leader epochs reveal the loss.
+    produce(&three, 20..40);
+    assert_eq!(work(&three), Vec::from_iter(20..40));
 }
 
 #[test]
