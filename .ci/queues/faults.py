@@ -28,6 +28,9 @@ CONFIGS = [
     "errors.deadletterqueue.copy.record.enable=true",
 ]
 JOBS = ["accept"] * 15 + ["release"] * 3 + ["reject", "poison"]
+# The jobs that each partition gets at once. The fetch that has waited longest is served first, and those of HTTP workers
+# wait briefly. So these get jobs only from a burst that has a batch for every waiting fetch.
+BURSTS = [2] * 7 + [60]
 
 
 class Story:
@@ -35,15 +38,15 @@ class Story:
         self.brokers, self.hosts = brokers, workers
         self.workers = [it for host in workers.values() for it in host]
         self.writer = Writer(brokers.addresses, TOPIC)
-        exactly_once = {"enable.idempotence": True, "message.timeout.ms": 0}
-        self.writer.producer = Producer(impatient(brokers.addresses) | exactly_once)
+        settings = {"enable.idempotence": True, "message.timeout.ms": 0, "batch.num.messages": 5}
+        self.writer.producer = Producer(impatient(brokers.addresses) | settings)
 
     def wait(self, what: str, condition: Callable[[], object], writes: bool = True) -> None:
-        """Writes about 50 jobs a second meanwhile."""
+        """Writes about 100 jobs a second meanwhile."""
         def look() -> object:
             for worker in self.workers:
                 worker.check()
-            for partition in [*PARTITIONS] * 5 * writes:
+            for partition in [*PARTITIONS] * random.choice(BURSTS) * writes:
                 self.writer.send(value=random.choice(JOBS), partition=partition)
             time.sleep(0.25)
             return condition()
@@ -62,13 +65,17 @@ class Story:
 
     def recovers(self, when: str) -> None:
         """Waits for full ISRs, and for a confirmed accept from each program."""
-        before = [(it, Printed.by([it]).total("confirmed")) for it in self.workers]
+        def confirmed_by(worker: Process) -> int:
+            return Printed.by([worker]).total("confirmed")
 
-        def all_work() -> bool:
-            return all(Printed.by([it]).total("confirmed") > count for it, count in before)
+        def works(worker: Process, before: int) -> Callable[[], bool]:
+            return lambda: confirmed_by(worker) > before
 
+        conditions = {it.log.stem: works(it, confirmed_by(it)) for it in self.workers}
         self.wait(f"three brokers {when}", self.brokers.is_ready)
-        self.wait(f"every client {when}", all_work)
+        for name, condition in conditions.items():
+            if not condition():
+                self.wait(f"an accept of {name} {when}", condition)
         self.wait(f"full ISRs {when}", lambda: self.brokers.has_settled(TOPIC, LETTERS, "__consumer_offsets"))
 
     def verdict(self) -> str:
