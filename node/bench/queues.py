@@ -70,7 +70,7 @@ def main() -> None:
     add("--replicas", type=int, choices=(1, 3), default=1, help="the number of brokers and of replicas (default: 1)")
     add("--runs", type=int, default=3, help="runs of each broker; the table has medians (default: 3)")
     add("--records", type=int, default=1_000_000, help="the records of a backlog (default: 1000000)")
-    add("--warm-up", type=float, default=120, metavar="SECONDS", help="the longest warm-up of Kafka (default: 120)")
+    add("--warm-up", type=float, default=360, metavar="SECONDS", help="the longest warm-up of Kafka (default: 360)")
     arguments = parser.parse_args()
     if min(arguments.runs, arguments.records // 100_000, arguments.warm_up) < 1:
         parser.error("--runs and --warm-up must be at least 1, and --records at least 100000")
