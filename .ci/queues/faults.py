@@ -28,8 +28,8 @@ CONFIGS = [
     "errors.deadletterqueue.copy.record.enable=true",
 ]
 JOBS = ["accept"] * 15 + ["release"] * 3 + ["reject", "poison"]
-# The jobs that each partition gets at once. The fetch that has waited longest is served first, and those of HTTP workers
-# wait briefly. So these get jobs only from a burst that has a batch for every waiting fetch.
+# The jobs that each partition gets at once. The fetch that has waited longest is served first, and those of HTTP
+# workers wait briefly. So these get jobs only from a burst that has a batch for every waiting fetch.
 BURSTS = [2] * 7 + [60]
 
 

@@ -1,9 +1,10 @@
 //! A gateway's request to the queues of this shard, until it has its response.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::batches::Delivery;
-use super::hosted::NO_MEMORY;
+use super::hosted::{CallId, NO_MEMORY};
 use super::queue::Budget;
 use crate::api::*;
 use crate::contract::{DeadLetter, Holder, Internal, QueueFetch, ShardMessage};
@@ -77,12 +78,16 @@ pub struct Call {
     pub fetch: Option<Fetch>,
 }
 
-impl Call {
-    /// The holder and the progress of a call that fetches.
-    pub fn as_fetch(&mut self) -> Option<(&Arc<Holder>, &mut Fetch)> {
-        Some((&self.holder, self.fetch.as_mut()?))
-    }
+/// Returns the holder and the progress of this call, if it is a fetch that has not ended.
+pub fn fetch_of(
+    calls: &mut BTreeMap<CallId, Call>,
+    id: CallId,
+) -> Option<(&Arc<Holder>, &mut Fetch)> {
+    let call = calls.get_mut(&id)?;
+    Some((&call.holder, call.fetch.as_mut()?))
+}
 
+impl Call {
     /// Tells the gateway how much a fetch holds while it waits for its saves.
     pub fn report_acquired(&self, turn: &mut Turn) {
         let records = self.parts.iter().flat_map(|it| &it.delivery.records);

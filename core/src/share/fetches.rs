@@ -1,6 +1,6 @@
 //! Takes a fetch through its partitions, hands out what it has acquired, and parks it if that is nothing.
 
-use super::call::{fetch_response, Call, Part, Phase};
+use super::call::{fetch_of, fetch_response, Call, Part, Phase};
 use super::hosted::{CallId, QueueKey};
 use super::Queues;
 use crate::contract::{ShardMessage, ShardResponse};
@@ -13,7 +13,7 @@ impl Queues {
     /// Visits the partitions of a fetch until one needs a read, or until the fetch is complete.
     pub(super) fn advance(&mut self, turn: &mut Turn, storage: &Storage, id: CallId) {
         loop {
-            let Some((holder, fetch)) = self.calls.get_mut(&id).and_then(Call::as_fetch) else {
+            let Some((holder, fetch)) = fetch_of(&mut self.calls, id) else {
                 return;
             };
             if fetch.phase != Phase::Reading {
@@ -69,7 +69,7 @@ impl Queues {
         let replica = self.leading(turn, storage, key)?;
         self.load(turn, key, replica)?;
         let (now, is_full) = (self.clock.time(), self.is_full());
-        let call = self.calls.get_mut(&id).and_then(Call::as_fetch);
+        let call = fetch_of(&mut self.calls, id);
         let Some((hosted, (_, fetch))) = self.all.get_mut(key).zip(call) else {
             return Ok(false);
         };
@@ -164,7 +164,7 @@ impl Queues {
 
     /// Removes a parked fetch from all its queues.
     fn unpark(&mut self, id: CallId) {
-        let Some((holder, fetch)) = self.calls.get_mut(&id).and_then(Call::as_fetch) else {
+        let Some((holder, fetch)) = fetch_of(&mut self.calls, id) else {
             return;
         };
         for (partition, _) in std::mem::take(&mut fetch.request.partitions) {

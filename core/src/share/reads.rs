@@ -1,7 +1,7 @@
 //! Reads a queue's records and looks up its start, by requests to its own shard.
 
 use super::batches::Acquisition;
-use super::call::{Call, Part, Phase};
+use super::call::{fetch_of, Part, Phase};
 use super::hosted::{CallId, QueueKey, State};
 use super::queue::{Plan, Queue};
 use super::{Queues, Read, FIRST_READ_TOKEN};
@@ -54,7 +54,7 @@ impl Queues {
         plan: Plan,
         replica: &Replica,
     ) {
-        let call = self.calls.get_mut(&id).and_then(Call::as_fetch);
+        let call = fetch_of(&mut self.calls, id);
         let Some((hosted, (holder, fetch))) = self.all.get(key).zip(call) else {
             return;
         };
@@ -164,7 +164,7 @@ impl Queues {
         else {
             return;
         };
-        let Some((holder, fetch)) = self.calls.get_mut(&id).and_then(Call::as_fetch) else {
+        let Some((holder, fetch)) = fetch_of(&mut self.calls, id) else {
             return;
         };
         if fetch.phase != Phase::Reading {
