@@ -60,6 +60,11 @@ def first_records(member: Member, most: int, is_limit: bool = True) -> tuple[tup
     return wait_until("records", fetch)
 
 
+def released_record(member: Member) -> tuple[int, int, int]:
+    """Waits for a redelivery, for less time than a lock lasts. Kafka may deliver new records before it releases."""
+    return wait_until("a released record", lambda: next((it for it in first_records(member, 1) if it[2] > 1), None), 30)
+
+
 def members(new: Callable[..., Scene]) -> Steps:
     scene = new("members")
     stranger = scene.member("stranger")
@@ -128,7 +133,7 @@ def attempts(new: Callable[..., Scene]) -> Steps:
 
 
 def sessions(new: Callable[..., Scene]) -> Steps:
-    scene = new("sessions")
+    scene = new("sessions", "share.record.lock.duration.ms=60000")
     one, other = scene.joined("one"), scene.joined("other")
     yield "fetch without a session", one.fetch({0: []}, 1, session_epoch=3)
     yield "close without a session", one.fetch({0: []}, 1, session_epoch=CLOSES)
@@ -139,11 +144,10 @@ def sessions(new: Callable[..., Scene]) -> Steps:
     one.session_epoch = 0
     yield "open", first_records(one, 2)
     yield "close", one.acknowledge(0, (0, 0, [ACCEPT]), session_epoch=CLOSES)
-    yield "a close releases", first_records(other, 1)
+    yield "a close releases", released_record(other)
     other.connection.close()
-    time.sleep(1)
     one.session_epoch = 0
-    yield "a lost connection releases", first_records(one, 1)
+    yield "a lost connection releases", released_record(one)
     yield "a session epoch out of turn", one.fetch({0: []}, 1, session_epoch=99)
 
 
