@@ -17,7 +17,8 @@ Steps = Iterator[tuple[str, object]]
 # The steps whose responses differ, each with the words by which docs/queues.md explains that.
 DIFFERENT = {
     "heartbeat in a group that does not exist": "A heartbeat for a group that is gone gets UNKNOWN_MEMBER_ID",
-    "accept a record that was never delivered": "for one that it has never delivered",
+    "accept a record that was never delivered":
+        "INVALID_REQUEST or UNKNOWN_TOPIC_OR_PARTITION for one that it has never delivered",
     "accept a record below the start again": "Kafka confirms any offset below the start",
     "behind a slow record": "One slow record does not stop a partition",
     "acknowledge without a session": "ShareAcknowledge needs no session",
@@ -51,18 +52,19 @@ class Scene:
         return member
 
 
+def acquired(member: Member, most: int, is_limit: bool = True) -> tuple[tuple[int, int, int], ...]:
+    found = member.fetch({0: []}, most, is_limit=is_limit)
+    return found.get(0, Fetched()).acquired if isinstance(found, dict) else ()
+
+
 def first_records(member: Member, most: int, is_limit: bool = True) -> tuple[tuple[int, int, int], ...]:
     """Waits for records. Either broker may have to load the queue first."""
-    def fetch() -> tuple[tuple[int, int, int], ...]:
-        found = member.fetch({0: []}, most, is_limit=is_limit)
-        return found.get(0, Fetched()).acquired if isinstance(found, dict) else ()
-
-    return wait_until("records", fetch)
+    return wait_until("records", lambda: acquired(member, most, is_limit))
 
 
 def released_record(member: Member) -> tuple[int, int, int]:
     """Waits for a redelivery, for less time than a lock lasts. Kafka may deliver new records before it releases."""
-    return wait_until("a released record", lambda: next((it for it in first_records(member, 1) if it[2] > 1), None), 30)
+    return wait_until("a released record", lambda: next((it for it in acquired(member, 1) if it[2] > 1), None), 30)
 
 
 def members(new: Callable[..., Scene]) -> Steps:
