@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from confluent_kafka import Producer
@@ -68,10 +69,10 @@ class Story:
         def confirmed_by(worker: Process) -> int:
             return Printed.by([worker]).total("confirmed")
 
-        def works(worker: Process, before: int) -> Callable[[], bool]:
-            return lambda: confirmed_by(worker) > before
+        def has_confirmed_more(worker: Process, before: int) -> bool:
+            return confirmed_by(worker) > before
 
-        conditions = {it.log.stem: works(it, confirmed_by(it)) for it in self.workers}
+        conditions = {it.log.stem: partial(has_confirmed_more, it, confirmed_by(it)) for it in self.workers}
         self.wait(f"three brokers {when}", self.brokers.is_ready)
         for name, condition in conditions.items():
             if not condition():

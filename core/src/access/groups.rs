@@ -32,16 +32,25 @@ of_members!(
     LeaveGroupRequest
 );
 
+/// A member needs READ on its group, and DESCRIBE on each topic that it subscribes to.
+pub(super) fn check_subscription(
+    rights: &mut Rights,
+    group: &str,
+    topics: Option<&[String]>,
+) -> Verdict<()> {
+    let mut names = topics.into_iter().flatten();
+    let outcome = rights.require(Read, Group, group);
+    Verdict::whole(
+        outcome.and_then(|()| names.try_for_each(|it| rights.require_on_name(Describe, it))),
+    )
+}
+
 impl Guarded for ConsumerGroupHeartbeatRequest {
     type Kept = ();
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
         self.identity = rights.identity().clone();
-        let mut names = self.topic_names.iter().flatten();
-        let outcome = rights.require(Read, Group, &self.group_id);
-        Verdict::whole(
-            outcome.and_then(|()| names.try_for_each(|it| rights.require_on_name(Describe, it))),
-        )
+        check_subscription(rights, &self.group_id, self.topic_names.as_deref())
     }
 
     fn filter(_: &mut ConsumerGroupHeartbeatResponse, (): (), _: &Rights) {}

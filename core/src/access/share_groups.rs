@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::groups::check_subscription;
 use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
 use crate::api::AclOperation::{Delete, Describe, Read};
 use crate::api::AclResourceType::{Group, Topic};
@@ -14,11 +15,7 @@ impl Guarded for ShareGroupHeartbeatRequest {
     type Kept = ();
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
-        let mut names = self.topic_names.iter().flatten();
-        let outcome = rights.require(Read, Group, &self.group_id);
-        Verdict::whole(
-            outcome.and_then(|()| names.try_for_each(|it| rights.require_on_name(Describe, it))),
-        )
+        check_subscription(rights, &self.group_id, self.topic_names.as_deref())
     }
 
     fn filter(_: &mut ShareGroupHeartbeatResponse, (): (), _: &Rights) {}

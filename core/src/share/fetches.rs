@@ -20,14 +20,15 @@ impl Queues {
                 return;
             }
             let next = fetch.request.partitions.get(fetch.next).copied();
-            let next = next.map(|(id, is_added)| (QueueKey::new(id, &holder.group), is_added));
-            let Some((key, is_added)) = next.clone().filter(|_| fetch.budget.records > 0) else {
+            let key_of = |partition| QueueKey::new(partition, &holder.group);
+            let Some((partition, is_added)) = next.filter(|_| fetch.budget.records > 0) else {
                 // This queue may have passed the turn to read to this fetch.
-                self.touched.extend(next.map(|(key, _)| key));
+                self.touched.extend(next.map(|it| key_of(it.0)));
                 fetch.phase = Phase::Saving;
                 self.calls[&id].report_acquired(turn);
                 return self.respond_if_saved(turn, id);
             };
+            let key = key_of(partition);
             match self.visit(turn, storage, id, &key, is_added) {
                 Ok(true) => return,
                 Ok(false) => self.leave(id, key, ErrorCode::None),
