@@ -118,7 +118,7 @@ enum Command {
     },
     /// Show a cluster's health, members and configs, and move its partitions.
     Cluster(Cluster),
-    /// List, describe, reset and delete consumer groups.
+    /// List, describe, reset and delete consumer groups and share groups.
     Group {
         #[command(subcommand)]
         command: Group,

@@ -164,6 +164,15 @@ pub fn topic_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedCon
     configs_in(client.call(&request)?, name)
 }
 
+/// The change that sets a config.
+pub fn set_config(name: &str, value: impl ToString) -> ConfigChange {
+    ConfigChange {
+        name: name.into(),
+        operation: OPERATION_SET,
+        value: Some(value.to_string()),
+    }
+}
+
 /// Applies the same config changes to each of these topics. `None` stands for the cluster-wide broker config.
 pub fn alter_configs(
     client: &mut Client,

@@ -3,8 +3,7 @@
 use seedlog_base::logging::escape;
 use seedlog_client::access::{acls, acls_json, authorizer, users, Authorizer};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::alter_configs;
-use seedlog_core::api::{ConfigChange, OPERATION_SET};
+use seedlog_client::topics::{alter_configs, set_config};
 use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, SUPER_USERS};
 use serde_json::json;
 
@@ -42,14 +41,6 @@ fn current(client: &mut Client) -> Result<Authorizer, CommandError> {
     })
 }
 
-fn change(name: &str, value: &str) -> ConfigChange {
-    ConfigChange {
-        name: name.into(),
-        operation: OPERATION_SET,
-        value: Some(value.into()),
-    }
-}
-
 /// Sets the mode if one is given, and prints the mode.
 pub fn mode(
     client: &mut Client,
@@ -59,7 +50,7 @@ pub fn mode(
     let before = current(client)?.mode;
     let mode = wanted.map_or(&before[..], |it| it.name());
     if wanted.is_some() {
-        alter_configs(client, &[None], &[change(AUTHORIZER_MODE, mode)])?;
+        alter_configs(client, &[None], &[set_config(AUTHORIZER_MODE, mode)])?;
     }
     output.print_line(mode, json!({"mode": mode}))
 }
@@ -79,7 +70,7 @@ pub fn super_users(
     let before = current(client)?.super_users;
     let names = wanted.unwrap_or(&before);
     if wanted.is_some() {
-        alter_configs(client, &[None], &[change(SUPER_USERS, &names.join(";"))])?;
+        alter_configs(client, &[None], &[set_config(SUPER_USERS, names.join(";"))])?;
     }
     match output {
         Output::Json => print_json(&json!(names)),
@@ -120,8 +111,8 @@ pub fn enforce(
     }
     if execute {
         let changes = [
-            change(SUPER_USERS, &after.join(";")),
-            change(AUTHORIZER_MODE, AuthorizerMode::Enforce.name()),
+            set_config(SUPER_USERS, after.join(";")),
+            set_config(AUTHORIZER_MODE, AuthorizerMode::Enforce.name()),
         ];
         alter_configs(client, &[None], &changes)?;
     }

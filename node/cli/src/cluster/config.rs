@@ -6,7 +6,7 @@ use seedlog_base::config::units::name_and_value;
 use seedlog_client::cluster::cluster;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    alter_configs, alter_resource, config_source, configs_in, configs_request,
+    alter_configs, alter_resource, config_source, configs_in, configs_request, set_config,
 };
 use seedlog_core::api::*;
 use serde_json::json;
@@ -47,11 +47,7 @@ pub enum Config {
 /// Parses `NAME=VALUE`.
 pub fn assignment(text: &str) -> Result<ConfigChange, &'static str> {
     let (name, value) = name_and_value(text).or(Err("expected NAME=VALUE"))?;
-    Ok(ConfigChange {
-        name: name.into(),
-        operation: OPERATION_SET,
-        value: Some(value),
-    })
+    Ok(set_config(name, value))
 }
 
 /// The changes that remove these configs.

@@ -8,7 +8,7 @@ use clap::Args;
 use seedlog_client::cluster::{self, address_of, Partitions};
 use seedlog_client::error::{with_retries, ClientError};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{alter_configs, alter_resource};
+use seedlog_client::topics::{alter_configs, alter_resource, set_config};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::{DECOMMISSIONING, REBALANCE_RATE};
@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::model;
 use super::obstacles::{awaited_broker, of_drain, Obstacles};
-use super::rebalance::{delete, rate, set};
+use super::rebalance::{delete, rate};
 use crate::confirmation::confirm;
 use crate::error::CommandError;
 use crate::output::{bar_of, ids, Output};
@@ -69,13 +69,13 @@ pub fn decommission(
         confirm(&question, &id.to_string())?;
     }
     if let Some(rate) = options.throttle {
-        alter_configs(client, &[None], &[set(REBALANCE_RATE, rate)])?;
+        alter_configs(client, &[None], &[set_config(REBALANCE_RATE, rate)])?;
     }
     alter_resource(
         client,
         RESOURCE_BROKER,
         &node.0.to_string(),
-        vec![set(DECOMMISSIONING, true)],
+        vec![set_config(DECOMMISSIONING, true)],
     )?;
     say(&format!(
         "node {id} is being decommissioned; the controller goes on if this command ends"

@@ -11,8 +11,8 @@ use seedlog_client::cluster::{self, Disk, Partitions, TopicPartition};
 use seedlog_client::error::{check_code, with_retries};
 use seedlog_client::reassign::{request_elections, request_moves, Moves};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::alter_configs;
-use seedlog_core::api::{ConfigChange, ELECTION_PREFERRED, OPERATION_DELETE, OPERATION_SET};
+use seedlog_client::topics::{alter_configs, set_config};
+use seedlog_core::api::{ConfigChange, ELECTION_PREFERRED, OPERATION_DELETE};
 use seedlog_core::balance::{Broker, BrokerState, Load};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
@@ -58,15 +58,6 @@ pub fn rate(text: &str) -> Result<u64, String> {
     let rate = text.parse().ok().map(|ByteSize(it)| it);
     rate.filter(|it| *it > 0)
         .ok_or("expected bytes per second above 0, such as 50MiB".into())
-}
-
-/// The change that sets a config.
-pub fn set(name: &str, value: impl ToString) -> ConfigChange {
-    ConfigChange {
-        name: name.into(),
-        operation: OPERATION_SET,
-        value: Some(value.to_string()),
-    }
 }
 
 /// The change that deletes a config.
@@ -131,7 +122,7 @@ pub fn rebalance(
     let is_unset = model::cluster_config(client, REBALANCE_RATE)?.is_none();
     let default = (is_unset && plan.copied_bytes() > 0).then_some(REBALANCE_RATE_DEFAULT);
     if let Some(rate) = options.throttle.or(default) {
-        alter_configs(client, &[None], &[set(REBALANCE_RATE, rate)])?;
+        alter_configs(client, &[None], &[set_config(REBALANCE_RATE, rate)])?;
     }
     let moves = plan.moves.iter();
     let moves = Moves::from_iter(moves.map(|it| (it.key.clone(), Some(it.to.clone()))));
@@ -168,12 +159,12 @@ fn set_auto(
     options: &Rebalance,
     switch: Switch,
 ) -> Result<&'static str, CommandError> {
-    let mut changes = vec![set(AUTO_REBALANCE, true)];
-    changes.extend(options.throttle.map(|it| set(REBALANCE_RATE, it)));
+    let mut changes = vec![set_config(AUTO_REBALANCE, true)];
+    changes.extend(options.throttle.map(|it| set_config(REBALANCE_RATE, it)));
     if let Some(delay) = &options.auto_delay {
         let config = format!("{REBALANCE_DELAY_MS}={delay}");
         let (name, value) = units::name_and_value(&config)?;
-        changes.push(set(name, value));
+        changes.push(set_config(name, value));
     }
     if switch == Switch::Off {
         if changes.len() > 1 {
