@@ -5,13 +5,14 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Correct applications on Kafka's Java client: Correct producer|consumer|copier classic|consumer */
+/** Correct applications on Kafka's Java client: Correct producer|consumer|copier|worker PROTOCOL */
 public class Correct {
     private static final Duration POLL = Duration.ofMillis(100);
     private static volatile boolean isStopping;
@@ -70,6 +71,19 @@ public class Correct {
         }
     }
 
+    /** Copies orders to invoices at least once, in a share group. A poll accepts the records of the one before. */
+    private static void work() {
+        var settings = with(Map.of("group.id", "billing"));
+        try (var producer = producer(Map.of());
+                var consumer = new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of("orders"));
+            while (!isStopping) {
+                consumer.poll(POLL).forEach(it -> producer.send(new ProducerRecord<>("invoices", it.key(), it.value())));
+                producer.flush();
+            }
+        }
+    }
+
     /** Starts over with new clients after any error. With KIP-848, even poll may throw after an eviction. */
     private static void retrying(Runnable work) {
         while (!isStopping) {
@@ -95,6 +109,7 @@ public class Correct {
             switch (args[0]) {
                 case "producer" -> produce();
                 case "consumer" -> retrying(() -> consume(args[1]));
+                case "worker" -> retrying(Correct::work);
                 default -> retrying(() -> copy(args[1]));
             }
         } finally {

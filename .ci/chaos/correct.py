@@ -1,4 +1,4 @@
-"""Correct applications on librdkafka: correct.py producer|consumer|copier classic|consumer"""
+"""Correct applications on librdkafka: correct.py producer|consumer|copier|worker PROTOCOL"""
 import itertools
 import os
 import signal
@@ -6,13 +6,16 @@ import sys
 import threading
 import time
 import uuid
+from collections.abc import Callable
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, ShareConsumer, TopicPartition
 
 STOP = threading.Event()
 signal.signal(signal.SIGTERM, lambda *_: STOP.set())
 COMMON = {"bootstrap.servers": os.environ["SEEDLOG_BOOTSTRAP"], "log_level": 2}
+# If a broker dies while it is asked for metadata, the consumer joins its group only after the next refresh.
+READER = {"client.id": "reader", "group.id": "billing", "topic.metadata.refresh.interval.ms": 2000}
 
 
 def new_producer(settings: dict[str, Any]) -> Producer:
@@ -20,9 +23,7 @@ def new_producer(settings: dict[str, Any]) -> Producer:
 
 
 def new_consumer(settings: dict[str, Any]) -> Consumer:
-    own = {"client.id": "reader", "group.id": "billing", "auto.offset.reset": "earliest"}
-    # If a broker dies while it is asked for metadata, the consumer joins its group only after the next refresh.
-    return Consumer({**COMMON, **own, "topic.metadata.refresh.interval.ms": 2000, **settings})
+    return Consumer({**COMMON, **READER, "auto.offset.reset": "earliest", **settings})
 
 
 def produce(settings: dict[str, Any]) -> None:
@@ -100,6 +101,31 @@ def copy(protocol: str) -> None:
     consumer.close()
 
 
+def work(accepts_first: bool = False) -> None:
+    """Copies orders to invoices at least once, in a share group. A commit accepts the records of the last poll."""
+    producer, consumer = new_producer({}), ShareConsumer({**COMMON, **READER})
+    consumer.subscribe(["orders"])
+    while not STOP.is_set():
+        try:
+            batch = [it for it in consumer.poll(0.1) if not it.error()]
+        except KafkaException as error:
+            assert not error.args[0].fatal(), error
+            continue
+        if accepts_first:
+            consumer.commit_sync(10)
+        for it in batch:
+            producer.produce("invoices", it.value(), it.key())
+        producer.flush()
+        consumer.commit_sync(10)
+    consumer.close()
+
+
 if __name__ == "__main__":
     role, protocol = sys.argv[1:]
-    {"producer": lambda: produce({}), "consumer": lambda: consume(protocol), "copier": lambda: copy(protocol)}[role]()
+    roles: dict[str, Callable[[], None]] = {
+        "producer": lambda: produce({}),
+        "consumer": lambda: consume(protocol),
+        "copier": lambda: copy(protocol),
+        "worker": work,
+    }
+    roles[role]()

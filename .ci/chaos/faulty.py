@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
-from correct import STOP, consume, copy, new_consumer, new_producer, produce
+from correct import STOP, consume, copy, new_consumer, new_producer, produce, work
 
 
 def commit(consumer: Consumer) -> None:
@@ -53,7 +53,7 @@ def seeks_to_the_end_at_each_assignment(is_mended: bool) -> None:
     consumer.close()
 
 
-def waits_for_a_stale_lock_file(is_mended: bool) -> None:
+def waits_for_a_stale_lock_file(is_mended: bool, serve: Callable[[], None] = lambda: consume("classic")) -> None:
     lock = Path(sys.argv[3], "lock")
     while lock.exists() and not is_mended:
         if STOP.wait(0.1):
@@ -61,8 +61,12 @@ def waits_for_a_stale_lock_file(is_mended: bool) -> None:
     # The kernel releases this lock when its owner dies.
     with lock.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
-        consume("classic")
+        serve()
         lock.unlink()
+
+
+def waits_for_a_stale_lock_file_as_a_worker(is_mended: bool) -> None:
+    waits_for_a_stale_lock_file(is_mended, work)
 
 
 def exits_after_a_timeout(is_mended: bool) -> None:
@@ -89,6 +93,10 @@ def commits_before_it_writes(is_mended: bool) -> None:
         if batch and is_mended:
             commit(consumer)
     consumer.close()
+
+
+def accepts_before_it_writes(is_mended: bool) -> None:
+    work(accepts_first=not is_mended)
 
 
 def copies_without_a_transaction(is_mended: bool) -> None:
@@ -136,8 +144,10 @@ APPLICATIONS: list[Callable[[bool], None]] = [
     sends_again_after_a_timeout,
     seeks_to_the_end_at_each_assignment,
     waits_for_a_stale_lock_file,
+    waits_for_a_stale_lock_file_as_a_worker,
     exits_after_a_timeout,
     commits_before_it_writes,
+    accepts_before_it_writes,
     copies_without_a_transaction,
     exits_within_a_transaction,
     reads_aborted_records,

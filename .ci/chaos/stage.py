@@ -30,6 +30,9 @@ TOPIC = ["--topic", "orders partitions=3"]
 FED = [*TOPIC, "--feed", "orders"]
 COPY = [*FED, "--expect", "copy orders invoices by key"]
 COPY_ONCE = [*FED, "--expect", "copy orders invoices by key once"]
+# Each fault can use up one of a record's attempts.
+QUEUE_CONFIGS = "share.auto.offset.reset=earliest share.record.lock.duration.ms=5s share.delivery.count.limit=25"
+QUEUE = [*COPY, "--group", f"billing {QUEUE_CONFIGS}"]
 
 
 @dataclass(frozen=True)
@@ -46,7 +49,9 @@ MISTAKES = [
     Mistake("retries_without_idempotence", TOPIC, "error", "duplicate", "twice"),
     Mistake("seeks_to_the_end_at_each_assignment", FED, "error", "skipped", "group billing"),
     Mistake("waits_for_a_stale_lock_file", [*FED, "--settle", "10s"], "error", "stall", "group billing"),
+    Mistake("waits_for_a_stale_lock_file_as_a_worker", [*QUEUE, "--settle", "20s"], "error", "stall", "share group"),
     Mistake("commits_before_it_writes", COPY, "error", "copy", "killed before it had written"),
+    Mistake("accepts_before_it_writes", QUEUE, "error", "copy", "accepted these records, and the application was"),
     Mistake("copies_without_a_transaction", COPY_ONCE, "error", "copy", "repeated in invoices"),
     Mistake("exits_after_a_timeout", TOPIC, "error", "exit", "exit code 1"),
     Mistake("sends_again_after_a_timeout", TOPIC, "warning", "resent", "again"),
@@ -135,7 +140,7 @@ def correct(binary: str, folder: Path) -> None:
         "librdkafka": [sys.executable, str(HERE / "correct.py")],
         "franz-go": [str(TOOLS / "correct")],
     }
-    roles = {"producer": TOPIC, "consumer": FED, "copier": COPY_ONCE}
+    roles = {"producer": TOPIC, "consumer": FED, "copier": COPY_ONCE, "worker": QUEUE}
     applications = [(client, role) for role in roles for client in clients]
 
     def run(seed: int) -> str:
@@ -143,10 +148,13 @@ def correct(binary: str, folder: Path) -> None:
         turn, position = divmod(seed, len(applications))
         (client, role), out = applications[position], folder / str(seed)
         protocol = "consumer" if turn % 2 and client != "franz-go" else "classic"
+        protocol = "share" if role == "worker" else protocol
         report = chaos(binary, out, [*seeded(seed), *roles[role]], [*clients[client], role, protocol])
         counts, faults = report["counts"], sum(report["faults"].values())
         has_worked = counts["acknowledged" if role == "producer" else "commits"] > 0 and faults > 0
-        if not report["passed"] or not has_worked:
+        # A worker repeats its output only after a redelivery.
+        is_blamed = role == "worker" and "resent" in report["kinds"]
+        if not report["passed"] or not has_worked or is_blamed:
             return f"{report['text']}\nIts files are in {shutil.copytree(out, TOOLS / 'failed' / str(seed))}."
         held(f"seed {seed}: {client} {role} ({protocol}), {faults} faults, warnings: {report['kinds'] or 'none'}")
         return ""

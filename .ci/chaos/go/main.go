@@ -1,4 +1,4 @@
-// Correct applications on franz-go: correct producer|consumer|copier classic
+// Correct applications on franz-go: correct producer|consumer|copier|worker PROTOCOL
 package main
 
 import (
@@ -54,6 +54,14 @@ func consume(running context.Context) {
 	}
 }
 
+func writeCopies(client *kgo.Client, inputs []*kgo.Record) error {
+	var outputs []*kgo.Record
+	for _, it := range inputs {
+		outputs = append(outputs, kgo.KeySliceRecord(it.Key, it.Value))
+	}
+	return client.ProduceSync(context.Background(), outputs...).FirstErr()
+}
+
 // copyOrders copies orders to invoices exactly once, until it is stopped or meets an error.
 func copyOrders(running context.Context) error {
 	session := must(kgo.NewGroupTransactSession(inGroup(
@@ -72,16 +80,27 @@ func copyOrders(running context.Context) error {
 		if err := session.Begin(); err != nil {
 			return err
 		}
-		var outputs []*kgo.Record
-		for _, it := range inputs {
-			outputs = append(outputs, kgo.KeySliceRecord(it.Key, it.Value))
-		}
-		isWritten := session.ProduceSync(context.Background(), outputs...).FirstErr() == nil
+		isWritten := writeCopies(session.Client(), inputs) == nil
 		if _, err := session.End(context.Background(), kgo.TransactionEndTry(isWritten)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// work copies orders to invoices at least once, in a share group.
+func work(running context.Context) {
+	client := must(kgo.NewClient(options(
+		kgo.ShareGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DefaultProduceTopic("invoices"),
+	)...))
+	defer client.Close()
+	for running.Err() == nil {
+		inputs := client.PollFetches(running).Records()
+		must(0, writeCopies(client, inputs))
+		for _, it := range inputs {
+			it.Ack(kgo.AckAccept)
+		}
+	}
 }
 
 func main() {
@@ -92,6 +111,8 @@ func main() {
 		produce(running)
 	case "consumer":
 		consume(running)
+	case "worker":
+		work(running)
 	default:
 		for running.Err() == nil {
 			if err := copyOrders(running); err != nil {

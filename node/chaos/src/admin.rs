@@ -8,12 +8,15 @@ use seedlog_client::error::{check_code, check_response, first_error, with_retrie
 use seedlog_client::reassign::{request_elections, request_moves, Moves};
 use seedlog_client::routing::Client;
 use seedlog_client::security::Security;
-use seedlog_client::topics::{create_topic, describe_partitions, describe_topic, metadata};
-use seedlog_client::{groups, transactions};
+use seedlog_client::topics::{
+    alter_resource, configs_request, create_topic, describe_partitions, describe_topic, metadata,
+};
+use seedlog_client::{groups, queues, transactions};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::partition_of;
 use seedlog_core::ids::NodeId;
+use seedlog_core::message;
 use seedlog_net::consumer::TopicPartition;
 
 use crate::error::ChaosError;
@@ -102,15 +105,30 @@ pub fn create(client: &mut Client, topic: &Topic) -> Result<(), ClientError> {
     )?;
     // Each broker must know the topic before a client asks for it.
     let request = Request::Metadata(seedlog_net::consumer::metadata_request([&topic.name[..]]));
+    poll_brokers(client, &request, |all| {
+        all.iter().all(|it| first_error(it) == ErrorCode::None)
+    });
+    Ok(())
+}
+
+pub fn configure_group(
+    client: &mut Client,
+    group: &str,
+    configs: Vec<ConfigChange>,
+) -> Result<(), ClientError> {
+    alter_resource(client, RESOURCE_GROUP, group, configs)?;
+    // Each leader must know where a queue begins before a worker fetches.
+    let request = Request::DescribeConfigs(configs_request(RESOURCE_GROUP, group));
+    poll_brokers(client, &request, |all| all.iter().all(|it| *it == all[0]));
+    Ok(())
+}
+
+/// Repeats a request at all brokers until their responses pass the test, or one broker is unreachable.
+fn poll_brokers(client: &mut Client, request: &Request, is_done: fn(&[Response]) -> bool) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
-    while client
-        .call_all(&request)
-        .is_ok_and(|all| all.iter().any(|it| first_error(it) != ErrorCode::None))
-        && Instant::now() < deadline
-    {
+    while client.call_all(request).is_ok_and(|all| !is_done(&all)) && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(2));
     }
-    Ok(())
 }
 
 pub fn controller(client: &mut Client) -> Result<NodeId, ClientError> {
@@ -171,7 +189,7 @@ pub struct Member {
     pub group: String,
     pub id: String,
     pub client: String,
-    is_classic: bool,
+    protocol: &'static str,
 }
 
 /// The members of a group, in the order of their ids.
@@ -184,7 +202,7 @@ pub fn members(client: &mut Client, group: &str) -> Result<Vec<Member>, ClientEr
         group: group.into(),
         id: it.id,
         client: it.client,
-        is_classic: described.protocol == "classic",
+        protocol: described.protocol,
     }));
     members.sort_by(|a, b| a.id.cmp(&b.id));
     Ok(members)
@@ -194,7 +212,7 @@ pub fn members(client: &mut Client, group: &str) -> Result<Vec<Member>, ClientEr
 pub fn evict(client: &mut Client, member: &Member) -> Result<(), ClientError> {
     let (group_id, member_id) = (member.group.clone(), member.id.clone());
     client.find_coordinator(&group_id)?;
-    let request = if member.is_classic {
+    let request = if member.protocol == "classic" {
         let members = vec![LeavingMember {
             member_id,
             group_instance_id: None,
@@ -204,6 +222,12 @@ pub fn evict(client: &mut Client, member: &Member) -> Result<(), ClientError> {
             members,
             ..Default::default()
         })
+    } else if member.protocol == queues::SHARE {
+        Request::ShareGroupHeartbeat(message!(ShareGroupHeartbeatRequest {
+            group_id,
+            member_id,
+            member_epoch: LEAVES,
+        }))
     } else {
         Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
             group_id,

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedlog_core::api::table::ApiRequest;
-use seedlog_core::api::OffsetCommitRequest;
+use seedlog_core::api::{OffsetCommitRequest, ShareAcknowledgeRequest};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{spawn_local, JoinHandle};
 use tokio::time::{sleep, sleep_until, timeout, Instant};
@@ -277,9 +277,11 @@ impl Faults {
     /// Whether a seed's fault would keep the application from ever reaching its first automatic commit.
     fn preempts_commit(&self, planned: &Planned) -> bool {
         let history = self.injector.relay.history.borrow();
-        let is_on_commit = planned
-            .on
-            .is_some_and(|it| it.key == OffsetCommitRequest::API.key);
+        let commits = [
+            OffsetCommitRequest::API.key,
+            ShareAcknowledgeRequest::API.key,
+        ];
+        let is_on_commit = planned.on.is_some_and(|it| commits.contains(&it.key));
         matches!(planned.fault, Fault::Process(_, Target::App))
             && !is_on_commit
             && !history.commits.groups.is_empty()

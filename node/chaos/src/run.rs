@@ -114,7 +114,7 @@ impl Run<'_> {
         self.conclude(ending).await
     }
 
-    /// Creates the topics, and schedules the faults.
+    /// Creates the topics, configures the groups, and schedules the faults.
     async fn prepare(&self) -> Result<(), ChaosError> {
         let (story, mut topics) = (&self.supervisor.story, Vec::<Topic>::new());
         let declared = story.lines().rev().filter_map(|line| match line {
@@ -131,15 +131,19 @@ impl Run<'_> {
                 topics.push(topic);
             }
         }
-        for topic in topics {
-            let created = self
-                .supervisor
-                .apply(Line::Topic(topic), Source::Story)
-                .await;
-            created.map_err(|it| ChaosError::Usage(it.to_string()))?;
-        }
-        for line in story.lines().filter(|it| !matches!(it, Line::Topic(_))) {
-            self.supervisor.apply(line.clone(), Source::Story).await?;
+        // A fault without a time strikes at once, so the lines that need the brokers come first.
+        let others = story.lines().filter(|it| !matches!(it, Line::Topic(_)));
+        let (groups, rest): (Vec<_>, Vec<_>) = others
+            .cloned()
+            .partition(|it| matches!(it, Line::Group(..)));
+        for line in topics
+            .into_iter()
+            .map(Line::Topic)
+            .chain(groups)
+            .chain(rest)
+        {
+            let applied = self.supervisor.apply(line, Source::Story).await;
+            applied.map_err(|it| ChaosError::Usage(it.to_string()))?;
         }
         if let Some(seed) = self.supervisor.seed {
             // Without a duration, the command is a test or a job that must not be started again.

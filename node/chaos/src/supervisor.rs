@@ -45,6 +45,11 @@ impl Supervisor {
                 let create = move |client: &mut _| Ok(admin::create(client, &topic)?);
                 self.admin().run(create).await?
             }
+            Line::Group(group, configs) => {
+                let set =
+                    move |client: &mut _| Ok(admin::configure_group(client, &group, configs)?);
+                self.admin().run(set).await?
+            }
             Line::Expect(copy) if !self.copies.borrow().contains(&copy) => {
                 self.copies.borrow_mut().push(copy)
             }

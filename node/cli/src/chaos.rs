@@ -56,6 +56,9 @@ pub struct Chaos {
     /// Create a topic, such as 'orders partitions=3'; may be repeated.
     #[arg(long, value_name = "NAME [KEY=VALUE]...")]
     topic: Vec<String>,
+    /// Set configs of a group, such as 'mail share.auto.offset.reset=earliest'; may be repeated.
+    #[arg(long, value_name = "NAME KEY=VALUE...")]
+    group: Vec<String>,
     /// Write 100 records a second to a topic during the faults: numbered ones, or the lines of a file for `produce
     /// --format json`.
     #[arg(long, value_name = "TOPIC[=FILE]")]
@@ -130,6 +133,7 @@ impl Chaos {
         for (flag, word, values) in [
             ("--for", "duration", self.duration.as_slice()),
             ("--topic", "topic", &self.topic),
+            ("--group", "group", &self.group),
             ("--feed", "feed", &feeds),
             ("--expect", "expect", &self.expect),
             ("--allow", "allow", &self.allow),

@@ -9,6 +9,8 @@ use std::process::{Command, Stdio};
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
+use seedlog_core::message;
 use seedlog_net::records::{build, Record};
 use seedlog_test::Cluster;
 use serde_json::{json, Value};
@@ -280,6 +282,96 @@ fn a_copy_is_compared_by_its_committed_records() {
             json!(["1 record of in is repeated in out", span("out", 2, 2)])
         ]
     );
+}
+
+/// Lets `m` join the share group `w` for topic `t`. Returns the topic's id.
+fn join_share_group(cluster: &Cluster) -> Uuid {
+    let join = Request::ShareGroupHeartbeat(message!(ShareGroupHeartbeatRequest {
+        group_id: "w".into(),
+        member_id: "m".into(),
+        topic_names: Some(vec!["t".into()]),
+    }));
+    let errors = || [0, 1, 2].map(|it| error_in(&call_at(address(cluster, it), &join)).name());
+    until(|| errors().join(" "), |it| it.contains("NONE"));
+    let request = Request::Metadata(seedlog_net::consumer::metadata_request(["t"]));
+    let Response::Metadata(metadata) = call_at(address(cluster, 0), &request) else {
+        panic!("no metadata")
+    };
+    metadata.topics[0].id
+}
+
+/// Takes up to `max_records` of `t/0` for the member of [`join_share_group`].
+fn share_fetch(topic_id: Uuid, max_records: i32) -> ShareFetchRequest {
+    let partitions = vec![SharePartition::default()];
+    message!(ShareFetchRequest {
+        group_id: Some("w".into()),
+        member_id: Some("m".into()),
+        max_records,
+        acquire_mode: 1,
+        topics: vec![message!(ShareTopic {
+            topic_id,
+            partitions
+        })],
+    })
+}
+
+#[test]
+fn the_missing_records_of_a_queue_are_traced_to_their_acknowledgements() {
+    let cluster = start_cluster();
+    let story = "topic t\ntopic u\nexpect copy t u by value once\n\
+                 group w share.record.lock.duration.ms=1h";
+    cluster.fault(story).expect("applied");
+    assert!(shell(&cluster, "$S group config w").contains("3600000"));
+    let script =
+        "seq 0 7 | $S produce t; $S consume t --queue w -n 2; printf '0\\n0\\n' | $S produce u";
+    shell(&cluster, script);
+    let topic_id = join_share_group(&cluster);
+    let stream = TcpStream::connect(address(&cluster, leader(&cluster))).expect("connected");
+    let fetch = Request::ShareFetch(share_fetch(topic_id, 4));
+    until(
+        || format!("{:?}", call_on(&stream, &fetch)),
+        |it| it.contains("first_offset: 2, last_offset: 5"),
+    );
+    let acknowledge = |first_offset, types: &[AcknowledgeType]| {
+        let mut request = share_fetch(topic_id, 0);
+        request.session_epoch = 1;
+        request.topics[0].partitions[0].acknowledgements = vec![message!(AcknowledgementBatch {
+            first_offset,
+            last_offset: first_offset + types.len() as i64 - 1,
+            types: types.iter().map(|it| *it as i8).collect(),
+        })];
+        error_in(&call_on(&stream, &Request::ShareFetch(request)))
+    };
+    use AcknowledgeType::{Accept, Reject, Release};
+    assert_eq!(
+        acknowledge(2, &[Accept, Reject, Reject, Release]),
+        ErrorCode::None
+    );
+    assert_eq!(acknowledge(5, &[Accept]), ErrorCode::InvalidRecordState);
+
+    let found = findings(&cluster, "copy");
+    let expected = [
+        ([1, 2], "Share group w accepted these records"),
+        ([3, 4], "Share group w rejected these records"),
+        ([5, 5], "share group w has not accepted them"),
+        ([6, 7], "No worker of share group w was sent"),
+        ([1, 1], "A share group delivers at least once"),
+    ];
+    assert_eq!(found.len(), expected.len(), "{found:?}");
+    for (offsets, words) in expected {
+        let finding = found.iter().find(|it| it.to_string().contains(words));
+        let span = &finding.expect(words)["offsets"][0];
+        assert_eq!(
+            json!([span["first"], span["last"]]),
+            json!(offsets),
+            "{words}"
+        );
+    }
+    cluster
+        .fault("evict w\nmove-leader coordinator of w")
+        .expect("struck");
+    let again = cluster.fault("evict w").expect_err("evicted");
+    assert!(again.to_string().contains("has 0 members"), "{again}");
 }
 
 #[test]

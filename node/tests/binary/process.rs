@@ -250,7 +250,10 @@ pub fn call(broker: &Broker, request: &Request) -> Response {
 }
 
 pub fn call_at(address: &str, request: &Request) -> Response {
-    let mut stream = TcpStream::connect(address).expect("connected");
+    call_on(&TcpStream::connect(address).expect("connected"), request)
+}
+
+pub fn call_on(mut stream: &TcpStream, request: &Request) -> Response {
     let mut codec = Connection::new("test");
     stream.write_all(&codec.request(request).1).expect("sent");
     loop {

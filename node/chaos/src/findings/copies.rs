@@ -185,6 +185,7 @@ impl Comparison {
             });
         findings.extend(copy_causes::repeated(
             history,
+            input,
             repeated.count,
             repeated.ranges(output),
             |count| format!("{} repeated in {output}", of_input(count, ["is", "are"])),

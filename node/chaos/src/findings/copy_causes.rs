@@ -8,11 +8,13 @@ use std::time::Duration;
 use seedlog_net::consumer::TopicPartition;
 
 use super::finding::{Cause, Finding, Seconds};
-use crate::history::{Activity, History, Operation, Strike, Timeline};
+use crate::history::{Activity, History, Name, Operation, Strike, Timeline};
 use crate::kind::Kind;
 
 /// A producer sends what it has buffered within about this time.
 const BUFFERED: Duration = Duration::from_secs(1);
+/// The most ranges of missing records that are traced. Each takes a pass over the timeline.
+const TRACED_MAX: usize = 1_000;
 
 type Ranges = Vec<(TopicPartition, Range<i64>)>;
 
@@ -32,45 +34,63 @@ pub fn missing(
     summary: impl Fn(u64) -> String,
 ) -> Vec<Finding> {
     let mut split = Vec::new();
-    // Records that no client was sent have another cause than their neighbours.
+    // Records that no client was sent, or that a share group has not accepted, have another cause than their neighbours.
     for (key, range) in ranges {
-        let unsent = history.fetches.unsent(&key, range.clone());
-        let bounds = unsent
+        let mut parts = history.fetches.unsent(&key, range.clone());
+        if let Some(group) = history.commits.share_group_of(&key.topic) {
+            for operation in acknowledgements(group) {
+                parts.extend(history.timeline.gaps(&operation, &key, range.clone()));
+            }
+        }
+        let bounds = parts
             .iter()
             .chain([&range])
             .flat_map(|it| [it.start, it.end]);
         let bounds = Vec::from_iter(BTreeSet::from_iter(bounds));
         split.extend(bounds.windows(2).map(|it| (key.clone(), it[0]..it[1])));
     }
-    by_cause(
-        count,
-        split,
-        |key, offsets| trace_missing(history, key, offsets),
-        summary,
-    )
+    split.truncate(TRACED_MAX);
+    let trace = |key: &TopicPartition, offsets: &Range<i64>| match history
+        .commits
+        .share_group_of(&key.topic)
+    {
+        Some(group) => trace_in_queue(history, group, key, offsets),
+        None => trace_missing(history, key, offsets),
+    };
+    by_cause(count, split, trace, summary)
+}
+
+fn acknowledgements(group: &Name) -> [Operation; 2] {
+    [Operation::Commit, Operation::Reject].map(|it| it(group.clone()))
 }
 
 /// Explains `count` repeated outputs, of which these are the first.
 pub fn repeated(
     history: &History,
+    input: &str,
     count: u64,
     ranges: Ranges,
     summary: impl Fn(u64) -> String,
 ) -> Vec<Finding> {
+    let remedy = match history.commits.share_group_of(input) {
+        Some(_) => {
+            "A share group delivers at least once. Make repeats harmless and remove `once`, or use \
+             a consumer group with transactions."
+        }
+        None => {
+            "Commit the output and the input's offsets in one transaction, and rewind the \
+             consumer after an abort. If repeats are acceptable, remove `once`."
+        }
+    };
     let trace = |key: &TopicPartition, offsets: &Range<i64>| {
-        let mut own = history
-            .timeline
-            .activities
-            .iter()
-            .filter(|it| *it.partition == *key);
+        let mut own = history.timeline.activities_in(key);
         let activity =
             own.find(|it| it.operation == Operation::Produce && it.offsets.end > offsets.start);
         Trace {
             activity,
             fault: activity.and_then(|it| history.timeline.cause_of(&it.origin)),
             evidence: "The same input was copied before.".into(),
-            remedy: "Commit the output and the input's offsets in one transaction, and rewind the \
-                     consumer after an abort. If repeats are acceptable, remove `once`.",
+            remedy,
         }
     };
     by_cause(count, ranges, trace, summary)
@@ -82,12 +102,7 @@ fn trace_missing<'a>(
     offsets: &Range<i64>,
 ) -> Trace<'a> {
     let timeline = &history.timeline;
-    let own = || {
-        timeline
-            .activities
-            .iter()
-            .filter(|it| *it.partition == *key)
-    };
+    let own = || timeline.activities_in(key);
     let fetch =
         own().rfind(|it| it.operation == Operation::Fetch && it.offsets.contains(&offsets.start));
     let commit = own()
@@ -102,7 +117,8 @@ fn trace_missing<'a>(
     let evidence = match commit.map(|it| (it, &it.operation)) {
         _ if !is_sent => "No client was sent these records.",
         Some((commit, Operation::Commit(group))) => {
-            return trace_committed(timeline, commit, group, offsets.end)
+            let lead = format!("Group {group} committed these offsets");
+            return trace_committed(timeline, commit, offsets.end, &lead, &FOR_CONSUMER);
         }
         _ => "They were sent to a consumer, but no group has committed them.",
     };
@@ -116,12 +132,81 @@ fn trace_missing<'a>(
     }
 }
 
-/// Traces missing records that end at `end`, and that this commit has passed.
+/// Traces missing records of a topic that this share group reads.
+fn trace_in_queue<'a>(
+    history: &'a History,
+    group: &Name,
+    key: &TopicPartition,
+    offsets: &Range<i64>,
+) -> Trace<'a> {
+    let timeline = &history.timeline;
+    let latest = |operations: &[Operation]| {
+        let mut own = timeline.activities_in(key);
+        own.rfind(|it| {
+            operations.contains(&it.operation) && it.offsets.contains(&(offsets.end - 1))
+        })
+    };
+    let activity = latest(&acknowledgements(group)).or_else(|| latest(&[Operation::Fetch]));
+    let (evidence, remedy) = match activity.map(|it| (it, &it.operation)) {
+        Some((accept, Operation::Commit(_))) => {
+            let lead = format!("Share group {group} accepted these records");
+            return trace_committed(timeline, accept, offsets.end, &lead, &FOR_WORKER);
+        }
+        Some((_, Operation::Reject(_))) => (
+            format!("Share group {group} rejected these records."),
+            "Release a record after a failure that may pass, so that it comes again.",
+        ),
+        Some(_) => (
+            format!("They were delivered, but share group {group} has not accepted them."),
+            "Acknowledge each record. Each fault can use up an attempt, so raise \
+             share.delivery.count.limit if it has ended the retries.",
+        ),
+        None if history.fetches.unsent(key, offsets.clone()).is_empty() => (
+            "They were delivered before the oldest event that the report keeps.".into(),
+            "Shorten the run to see the cause.",
+        ),
+        None => (
+            format!("No worker of share group {group} was sent these records."),
+            "A new share group begins at the end of a topic, unless you add --group \
+             'NAME share.auto.offset.reset=earliest'. Check that the application keeps working \
+             after an error.",
+        ),
+    };
+    Trace {
+        activity,
+        fault: activity.and_then(|it| timeline.cause_of(&it.origin)),
+        evidence,
+        remedy,
+    }
+}
+
+/// What to do about records that are committed, and have no output.
+struct Remedies {
+    killed: &'static str,
+    never_written: &'static str,
+}
+
+const FOR_CONSUMER: Remedies = Remedies {
+    killed: "Write the output first, wait for its acknowledgement (flush), and only then commit. \
+             Turn auto-commit off.",
+    never_written: "Check the result of each send, and commit only after it has succeeded. Check \
+                    that each output has the field of its input.",
+};
+
+const FOR_WORKER: Remedies = Remedies {
+    killed: "Write the output first, wait until it is stored (flush), and only then accept. With \
+             implicit acknowledgements, flush before the next poll.",
+    never_written: "Check the result of each send, and accept only after it has succeeded. Check \
+                    that each output has the field of its input.",
+};
+
+/// Traces missing records that end at `end`, and that this commit has passed. The evidence begins with `lead`.
 fn trace_committed<'a>(
     timeline: &Timeline,
     commit: &'a Activity,
-    group: &str,
     end: i64,
+    lead: &str,
+    remedies: &Remedies,
 ) -> Trace<'a> {
     let origin = &commit.origin;
     let is_later = |it: &Activity| {
@@ -136,21 +221,16 @@ fn trace_committed<'a>(
     let (sequel, remedy) = match kill {
         Some(_) => (
             "and the application was killed before it had written their output",
-            "Write the output first, wait for its acknowledgement (flush), and only then commit. \
-             Turn auto-commit off.",
+            remedies.killed,
         ),
-        None => (
-            "but their output was never written",
-            "Check the result of each send, and commit only after it has succeeded. Check that \
-             each output has the field of its input.",
-        ),
+        None => ("but their output was never written", remedies.never_written),
     };
     Trace {
         activity: Some(commit),
         fault: kill
             .cloned()
             .or_else(|| timeline.last_strike(|it| it.at <= origin.at)),
-        evidence: format!("Group {group} committed these offsets, {sequel}."),
+        evidence: format!("{lead}, {sequel}."),
         remedy,
     }
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use seedlog_client::error::ClientError;
 use seedlog_client::groups::committed_by;
+use seedlog_client::queues::{queues_of, starts};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::Isolation;
 use seedlog_net::consumer::{Offsets, TopicPartition};
@@ -40,6 +41,12 @@ impl Lookups<'_> {
                 .insert(group.into(), committed_by(self.client, group)?);
         }
         Ok(&self.committed[group])
+    }
+
+    /// The lowest offset of each queue that a share group is not done with.
+    fn starts(&mut self, group: &str) -> Result<Offsets, ClientError> {
+        self.client.find_coordinator(group)?;
+        Ok(starts(&queues_of(self.client, group)?))
     }
 
     /// Visits the offsets that have a record. Markers, aborted and deleted records have none.
@@ -116,14 +123,20 @@ pub fn consumed(commits: &Commits) -> Vec<(&Name, &Group)> {
 /// For each group, the offsets that it has yet to commit, if they have a record.
 pub type Lags = BTreeMap<Name, BTreeMap<TopicPartition, Range<i64>>>;
 
-/// Finds the groups that have not reached `ends`. A partition counts only once the group has committed in it.
+/// Finds the groups that have not reached `ends`. A partition counts only once the group has committed in it,
+/// or has a queue for it.
 pub fn lags(client: &mut Client, commits: &Commits, ends: &Offsets) -> Result<Lags, ClientError> {
     let (mut lookups, mut lags) = (Lookups::new(client), Lags::new());
-    for (name, _) in consumed(commits)
+    for (name, group) in consumed(commits)
         .into_iter()
         .filter(|it| !it.1.offsets.is_empty())
     {
-        for (key, committed) in lookups.committed(name)?.clone() {
+        let positions = if group.is_share {
+            lookups.starts(name)?
+        } else {
+            lookups.committed(name)?.clone()
+        };
+        for (key, committed) in positions {
             let (offsets, mut has_record) =
                 (committed..ends.get(&key).copied().unwrap_or(0), false);
             lookups.read(&key, offsets.clone(), |_| {
@@ -142,7 +155,7 @@ pub fn lags(client: &mut Client, commits: &Commits, ends: &Offsets) -> Result<La
 pub fn unchecked(history: &History) -> Vec<String> {
     let rare = consumed(&history.commits)
         .into_iter()
-        .filter(|it| it.1.commits < FEW_COMMITS);
+        .filter(|it| !it.1.is_share && it.1.commits < FEW_COMMITS);
     let each = rare
         .take(NOTES_MAX)
         .map(|(name, group)| match group.commits {
@@ -153,6 +166,22 @@ pub fn unchecked(history: &History) -> Vec<String> {
             ),
         });
     each.collect()
+}
+
+fn stall(name: &str, group: &Group, lag: u64) -> Finding {
+    if group.is_share {
+        // Some offsets above the start of a queue may be done.
+        let summary = format!("share group {name} has stopped with a lag of up to {lag}");
+        let remedy =
+            "Keep polling after an error, and acknowledge each record. A lost acknowledgement \
+                      leaves a lock, so --settle must exceed share.record.lock.duration.ms.";
+        return Finding::new(Kind::Stall, summary, remedy);
+    }
+    let summary = format!("group {name} has stopped with a lag of {lag}");
+    let remedy =
+        "Keep polling after an error or a rebalance, or let the process exit so that it is \
+                  restarted. Commit the offset after the last processed record.";
+    Finding::new(Kind::Stall, summary, remedy)
 }
 
 /// Finds the lags that the run has waited for in vain, and that a last commit after SIGTERM has not cleared.
@@ -173,21 +202,13 @@ pub fn stalls(
             .values()
             .map(|it| it.end.abs_diff(it.start))
             .sum();
-        let remedy =
-            "Keep polling after an error or a rebalance, or let the process exit so that it is \
-                      restarted. Commit the offset after the last processed record.";
-        let mut finding = Finding::new(
-            Kind::Stall,
-            format!("group {name} has stopped with a lag of {lag}"),
-            remedy,
-        );
         let commits = history.timeline.activities.iter().rev();
         let mut commits = commits.filter(|it| {
             it.operation == Operation::Commit(name.clone())
                 && partitions.contains_key(&it.partition)
         });
         let last = commits.next().map_or(&group.last_request, |it| &it.origin);
-        finding = finding.of(last);
+        let mut finding = stall(&name, group, lag).of(last);
         let mut later = history
             .timeline
             .strikes

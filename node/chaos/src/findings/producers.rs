@@ -100,7 +100,7 @@ fn was_killed(history: &History, batch: &TrackedBatch) -> bool {
     timeline.kills.contains_key(&origin.incarnation) && !has_moved_on()
 }
 
-/// Whether a restart or a rebalance lies between a batch and its last copy. The application then repeats its work.
+/// Whether a restart, a rebalance or a share group's redelivery may have made the application repeat a batch's work.
 fn was_reprocessed(history: &History, batch: &TrackedBatch, places: &BTreeSet<(i32, i64)>) -> bool {
     let has_copy = |it: &&Activity| {
         let (partition, offsets) = (&it.partition, &it.offsets);
@@ -119,6 +119,10 @@ fn was_reprocessed(history: &History, batch: &TrackedBatch, places: &BTreeSet<(i
             let cause = history.timeline.cause_of(&copy.origin);
             copy.origin.incarnation != batch.origin.incarnation
                 || cause.is_some_and(|it| it.is_eviction())
+                || history
+                    .fetches
+                    .first_redelivery
+                    .is_some_and(|it| it <= copy.origin.at)
         })
 }
 

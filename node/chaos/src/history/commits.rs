@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use seedlog_core::api::{Request, Response};
+use seedlog_core::api::{Request, Response, ShareTopic};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::topic_ref;
 
+use super::acknowledgements;
 use super::call::Outcome;
 use super::fetches::Fetches;
 use super::names::{Name, Names, Partition};
@@ -22,7 +23,9 @@ const COMMITS_OF_A_CONSUMER: u64 = 3;
 pub struct Group {
     /// The latest request of a consumer.
     pub last_request: Origin,
+    /// The latest commit in each partition. A share group has a 0 for each partition that it has fetched.
     pub offsets: BTreeMap<Partition, i64>,
+    pub is_share: bool,
     /// The most offsets that one commit has passed, over all partitions.
     pub largest_commit: u64,
     pub commits: u64,
@@ -52,8 +55,18 @@ fn group_of(request: &Request) -> Option<(&str, bool)> {
         Request::ConsumerGroupHeartbeat(it) => (&it.group_id, true),
         Request::OffsetCommit(it) => (&it.group_id, !it.member_id.is_empty()),
         Request::TxnOffsetCommit(it) => (&it.group_id, !it.member_id.is_empty()),
+        Request::ShareGroupHeartbeat(it) => (&it.group_id, true),
+        Request::ShareFetch(it) => (it.group_id.as_ref()?, true),
+        Request::ShareAcknowledge(it) => (it.group_id.as_ref()?, true),
         _ => return None,
     })
+}
+
+/// Like [`group_of`], for a request that has reached a broker.
+fn forwarded_by(outcome: &mut Outcome) -> Option<(Name, bool)> {
+    let (name, is_member) =
+        group_of(&outcome.call.request).filter(|_| outcome.call.is_forwarded)?;
+    Some((outcome.names.name(name)?, is_member))
 }
 
 /// The offsets of a commit that the coordinator may have stored.
@@ -102,6 +115,14 @@ fn offsets_of(outcome: &mut Outcome) -> Vec<(Partition, i64)> {
 }
 
 impl Commits {
+    /// The share group that reads a topic, unless a consumer group reads it too.
+    pub fn share_group_of(&self, topic: &str) -> Option<&Name> {
+        let reads = |it: &Group| it.offsets.keys().any(|it| it.topic == topic);
+        let readers = self.groups.iter().filter(|it| reads(it.1));
+        let (name, group) = readers.min_by_key(|it| it.1.is_share)?;
+        group.is_share.then_some(name)
+    }
+
     pub(super) fn note_request(&mut self, names: &mut Names, origin: &Origin, request: &Request) {
         let Some((name, is_member)) = group_of(request) else {
             return;
@@ -112,6 +133,7 @@ impl Commits {
         let group = self.groups.entry(name).or_insert_with(|| Group {
             last_request: origin.clone(),
             offsets: BTreeMap::new(),
+            is_share: false,
             largest_commit: 0,
             commits: 0,
             has_member: false,
@@ -121,10 +143,7 @@ impl Commits {
     }
 
     pub(super) fn record(&mut self, outcome: &mut Outcome, fetches: &Fetches) {
-        let request = group_of(&outcome.call.request).filter(|_| outcome.call.is_forwarded);
-        let named =
-            request.and_then(|(name, is_member)| Some((outcome.names.name(name)?, is_member)));
-        let Some((name, is_member)) = named else {
+        let Some((name, is_member)) = forwarded_by(outcome) else {
             return;
         };
         let (Some(group), offsets) = (self.groups.get_mut(&name), offsets_of(outcome)) else {
@@ -162,6 +181,25 @@ impl Commits {
             outcome.timeline.record(activity);
         }
         group.largest_commit = group.largest_commit.max(passed);
+    }
+
+    pub(super) fn record_acknowledgements(&mut self, outcome: &mut Outcome, topics: &[ShareTopic]) {
+        if let Some((name, _)) = forwarded_by(outcome) {
+            self.count += u64::from(acknowledgements::record(outcome, &name, topics));
+        }
+    }
+
+    /// Notes that a share group has fetched these partitions.
+    pub(super) fn note_queues(&mut self, outcome: &mut Outcome, partitions: Vec<Partition>) {
+        let Some(group) = forwarded_by(outcome).and_then(|it| self.groups.get_mut(&it.0)) else {
+            return;
+        };
+        for partition in partitions {
+            if !group.offsets.contains_key(&partition) && outcome.names.admits(0) {
+                group.is_share = true;
+                group.offsets.insert(partition, 0);
+            }
+        }
     }
 
     pub(super) fn forget_group(&mut self, name: &str) {

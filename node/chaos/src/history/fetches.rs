@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
-use seedlog_core::api::{FetchRequest, FetchResponse};
+use seedlog_core::api::{FetchRequest, FetchResponse, ShareFetchResponse};
 use seedlog_core::batch::{BatchHeader, Marker};
+use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::batches;
 use seedlog_net::consumer::TopicPartition;
 
@@ -24,6 +26,8 @@ pub struct Fetches {
     pub records: u64,
     /// The records that had been sent before.
     pub refetched: u64,
+    /// When a share group first got a record again.
+    pub first_redelivery: Option<Duration>,
 }
 
 impl Fetches {
@@ -64,6 +68,37 @@ impl Fetches {
                 }
             }
         }
+    }
+
+    /// Records a delivery to a share group. Returns the partitions that have no error.
+    pub(super) fn record_acquired(
+        &mut self,
+        outcome: &mut Outcome,
+        response: &ShareFetchResponse,
+    ) -> Vec<Partition> {
+        let mut served = Vec::new();
+        for topic in &response.topics {
+            let parts = topic.partitions.iter();
+            for part in parts.filter(|it| it.error == ErrorCode::None) {
+                let Some(partition) = outcome.names.partition_by_id(topic.topic_id, part.index)
+                else {
+                    continue;
+                };
+                let sent = self.sent.entry(partition.clone()).or_default();
+                for it in &part.acquired {
+                    if it.delivery_count > 1 {
+                        self.first_redelivery.get_or_insert(outcome.call.origin.at);
+                    }
+                    let offsets = it.first_offset..it.last_offset + 1;
+                    self.records += offsets.end.abs_diff(offsets.start);
+                    self.refetched += sent.insert(offsets.clone());
+                    let activity = outcome.activity(Operation::Fetch, &partition, offsets);
+                    outcome.timeline.record(activity);
+                }
+                served.push(partition);
+            }
+        }
+        served
     }
 
     pub(super) fn forget_topic(&mut self, topic: &str) {

@@ -3,6 +3,7 @@
 //! Every part has a bound. When one is reached, the history forgets old events or stops tracking new names. That can
 //! hide a finding, but never causes one.
 
+mod acknowledgements;
 mod call;
 mod commits;
 mod fetches;
@@ -95,6 +96,17 @@ impl History {
             (Request::OffsetCommit(_) | Request::TxnOffsetCommit(_), _) => {
                 self.commits.record(&mut outcome, &self.fetches)
             }
+            (Request::ShareFetch(it), _) => {
+                self.commits
+                    .record_acknowledgements(&mut outcome, &it.topics);
+                if let Some(Response::ShareFetch(fetched)) = response {
+                    let partitions = self.fetches.record_acquired(&mut outcome, fetched);
+                    self.commits.note_queues(&mut outcome, partitions);
+                }
+            }
+            (Request::ShareAcknowledge(it), _) => self
+                .commits
+                .record_acknowledgements(&mut outcome, &it.topics),
             (_, Some(Response::Metadata(it))) => self.names.learn(it),
             (_, Some(Response::JoinGroup(it))) if it.error == ErrorCode::None => {
                 let text = format!("joins generation {} of its group", it.generation_id);

@@ -57,6 +57,11 @@ impl Names {
         self.partitions.get(&key).cloned()
     }
 
+    pub(super) fn partition_by_id(&mut self, id: Uuid, index: i32) -> Option<Partition> {
+        let name = String::new();
+        self.partition(&TopicRef { name, id }, index)
+    }
+
     /// The partitions that clients have written, read or committed.
     pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
         self.partitions.iter()

@@ -6,8 +6,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::TopicPartition;
 
 use super::names::{Name, Partition};
+use super::offset_set::OffsetSet;
 use crate::story::{Fault, Planned};
 
 /// The most characters of a client id that are kept.
@@ -79,11 +81,13 @@ pub struct Note {
 pub enum Operation {
     Produce,
     Fetch,
-    /// It names the group.
+    /// It names the group. A share group commits the records that it accepts.
     Commit(Name),
+    /// It names the share group.
+    Reject(Name),
 }
 
-/// Records that a client has written, been sent, or committed.
+/// Records that a client has written, been sent, committed or rejected.
 #[derive(Clone, Debug)]
 pub struct Activity {
     pub origin: Origin,
@@ -171,6 +175,33 @@ impl Timeline {
         let of_members =
             self.last_strike(|it| is_recent(it) && (it.is_eviction() || it.lanes == [Lane::App]));
         of_members.or_else(|| self.last_strike(|it| it.at <= origin.at))
+    }
+
+    /// The activities in one partition, from the oldest on.
+    pub fn activities_in<'a, 'k>(
+        &'a self,
+        key: &'k TopicPartition,
+    ) -> impl DoubleEndedIterator<Item = &'a Activity> + use<'a, 'k> {
+        self.activities
+            .iter()
+            .filter(move |it| *it.partition == *key)
+    }
+
+    /// The parts of a range that no activity with this operation covers.
+    pub fn gaps(
+        &self,
+        operation: &Operation,
+        key: &TopicPartition,
+        within: Range<i64>,
+    ) -> Vec<Range<i64>> {
+        let mut covered = OffsetSet::default();
+        for it in self
+            .activities_in(key)
+            .filter(|it| it.operation == *operation)
+        {
+            covered.insert(it.offsets.start.max(within.start)..it.offsets.end.min(within.end));
+        }
+        covered.gaps(within)
     }
 
     pub fn note(&mut self, lane: Lane, text: String) {

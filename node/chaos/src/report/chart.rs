@@ -123,7 +123,7 @@ impl Chart<'_> {
             let row = match it.operation {
                 Operation::Produce => 0,
                 Operation::Fetch => 1,
-                Operation::Commit(_) => 2,
+                Operation::Commit(_) | Operation::Reject(_) => 2,
             };
             marks
                 .entry((&it.origin.client, row))

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use seedlog_core::api::NewConfig;
+use seedlog_core::api::{ConfigChange, NewConfig};
 use seedlog_net::consumer::TopicPartition;
 
 use crate::kind::Kind;
@@ -17,6 +17,8 @@ pub const BROKERS: usize = 3;
 pub enum Line {
     Duration(Duration),
     Topic(Topic),
+    /// Sets configs of a group.
+    Group(String, Vec<ConfigChange>),
     Feed(Feed),
     Expect(ExpectedCopy),
     Allow(Kind),

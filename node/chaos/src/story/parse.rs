@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use seedlog_base::config::suggest::closest;
 use seedlog_base::config::units;
+use seedlog_client::topics::set_config;
 use seedlog_core::api::table::CORE_APIS;
 use seedlog_core::api::NewConfig;
 use seedlog_net::consumer::TopicPartition;
@@ -29,7 +30,9 @@ const FAULTS: [&str; 9] = [
     "delay",
     "error",
 ];
-const OTHER_LINES: [&str; 7] = ["at", "on", "topic", "feed", "duration", "expect", "allow"];
+const OTHER_LINES: [&str; 8] = [
+    "at", "on", "topic", "group", "feed", "duration", "expect", "allow",
+];
 const TARGETS: [&str; 9] = [
     "n0",
     "n1",
@@ -98,6 +101,7 @@ pub fn parse_line(text: &str) -> Result<Line, String> {
     let mut words = Words(text.trim());
     let line = match words.choice("a line", &[&OTHER_LINES[..], &FAULTS].concat())? {
         "topic" => Line::Topic(topic(&mut words)?),
+        "group" => group(&mut words)?,
         "feed" => Line::Feed(feed(&mut words)?),
         "duration" => Line::Duration(words.time()?),
         "expect" => Line::Expect(copy(&mut words)?),
@@ -147,6 +151,11 @@ impl<'a> Words<'a> {
 
     fn time(&mut self) -> Result<Duration, String> {
         time(self.next("a time")?)
+    }
+
+    fn config(&mut self) -> Result<(&'a str, String), String> {
+        let word = self.next("CONFIG=VALUE")?;
+        units::name_and_value(word).map_err(|_| format!("expected CONFIG=VALUE, not `{word}`"))
     }
 
     /// Takes `of`, which follows the name of a role.
@@ -207,8 +216,8 @@ fn number<T: FromStr + PartialOrd + ToString>(
 
 fn topic(words: &mut Words) -> Result<Topic, String> {
     let mut topic = Topic::named(words.next("a topic")?);
-    while let Ok(word) = words.next("") {
-        match units::name_and_value(word).map_err(|it| it.to_string())? {
+    while !words.0.is_empty() {
+        match words.config()? {
             ("partitions", it) => topic.partitions = number(&it, "a number of partitions", 1)?,
             ("replicas", it) => topic.replicas = Some(number(&it, "a number of replicas", 1)?),
             (name, value) => topic.configs.push(NewConfig {
@@ -218,6 +227,15 @@ fn topic(words: &mut Words) -> Result<Topic, String> {
         }
     }
     Ok(topic)
+}
+
+fn group(words: &mut Words) -> Result<Line, String> {
+    let (group, mut configs) = (words.next("a group")?, Vec::new());
+    while configs.is_empty() || !words.0.is_empty() {
+        let (name, value) = words.config()?;
+        configs.push(set_config(name, value));
+    }
+    Ok(Line::Group(group.into(), configs))
 }
 
 fn feed(words: &mut Words) -> Result<Feed, String> {

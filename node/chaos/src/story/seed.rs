@@ -25,6 +25,12 @@ const APIS: [(&str, i16); 6] = [
     ("init-producer-id", InitProducerIdRequest::API.key),
 ];
 
+/// A share group's requests meet the faults of a consumer's, except for errors.
+const SHARE_CUES: [(&str, &str); 2] = [
+    ("on fetch ", "on share-fetch "),
+    ("on commit ", "on share-acknowledge "),
+];
+
 /// Every seed begins with the first two: an application is most fragile between a commit and its write.
 const APP_FAULTS: [&str; 5] = [
     "on commit 1 crash",
@@ -136,6 +142,10 @@ impl Iterator for Seeded {
 
     fn next(&mut self) -> Option<Planned> {
         let text = self.drawn.pop_front().unwrap_or_else(|| self.step());
+        let cues = SHARE_CUES.iter().find(|it| text.contains(it.0));
+        if let Some((cue, share_cue)) = cues.filter(|_| !text.contains(" error ")) {
+            self.drawn.push_front(text.replace(cue, share_cue));
+        }
         match parse_line(&text) {
             Ok(Line::Fault(planned)) => Some(planned),
             // Its time is beyond what a line can say.

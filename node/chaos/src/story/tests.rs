@@ -68,6 +68,8 @@ fn a_mistake_gets_its_line_and_its_cause() {
         ("expect copy a a by key", "different topics"),
         ("expect copy a b", "`by key`"),
         ("allow stalls", "did you mean `stall`?"),
+        ("group mail", "expected CONFIG=VALUE"),
+        ("topic orders 3", "expected CONFIG=VALUE, not `3`"),
         ("feed a from", "expected a file"),
     ] {
         let error = Story::parse(&format!("chaos 1\n\n{line}")).expect_err(line);
