@@ -11,63 +11,51 @@ use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::text::{lossy, unquoted, Text};
+use super::text::{lossy, Text};
 
 /// Each level of objects and arrays is parsed once more.
 const DEPTH_MAX: usize = 32;
 /// A schema registry's serializers write a zero byte and the schema id before the JSON.
 const SCHEMA_HEADER_BYTES: usize = 5;
 
-/// Each operator with the results of a comparison that satisfy it. `~` compares nothing.
-const OPERATORS: [(&str, &[Option<Ordering>]); 8] = {
-    use Ordering::*;
-    [
-        ("==", &[Some(Equal)]),
-        ("!=", &[Some(Less), Some(Greater), None]),
-        ("<=", &[Some(Less), Some(Equal)]),
-        (">=", &[Some(Greater), Some(Equal)]),
-        ("=", &[Some(Equal)]),
-        ("<", &[Some(Less)]),
-        (">", &[Some(Greater)]),
-        ("~", &[]),
-    ]
-};
+/// The results of a comparison that satisfy an operator. `None` stands for a text that is compared with a number.
+pub type Accepted = &'static [Option<Ordering>];
 
 #[derive(Clone, Debug)]
-enum Source {
+pub enum Source {
     Key,
     Value,
     Header(String),
 }
 
 #[derive(Clone, Debug)]
-enum Test {
+pub enum Test {
     Contains(Text),
     Compares {
         text: String,
         /// `None` for a quoted value.
         number: Option<Number>,
-        accepted: &'static [Option<Ordering>],
+        accepted: Accepted,
     },
 }
 
 #[derive(Clone, Debug)]
 pub struct Comparison {
-    source: Source,
+    pub source: Source,
     /// The names of fields, and the indexes of items.
-    path: Vec<String>,
-    test: Test,
+    pub path: Vec<String>,
+    pub test: Test,
 }
 
 /// Integers stay exact, because ids often exceed 2^53.
 #[derive(Clone, Copy, Debug)]
-struct Number {
+pub struct Number {
     integer: Option<i128>,
     float: f64,
 }
 
 impl Number {
-    fn parse(text: &str) -> Option<Number> {
+    pub fn parse(text: &str) -> Option<Number> {
         let float = text.parse().ok().filter(|it: &f64| it.is_finite())?;
         let integer = text.parse().ok();
         Some(Number { integer, float })
@@ -91,6 +79,8 @@ impl Test {
                 number,
                 accepted,
             } => accepted.contains(&match number {
+                // `1,000` equals that text as well as the number.
+                Some(_) if found == text => Some(Ordering::Equal),
                 Some(wanted) => Number::parse(found).and_then(|it| it.compare(*wanted)),
                 None => Some(found.cmp(text)),
             }),
@@ -181,55 +171,7 @@ impl<'a> Visitor<'a> for Walk<'_> {
     }
 }
 
-fn is_of_path(char: char) -> bool {
-    char.is_alphanumeric() || "._-@$[]".contains(char)
-}
-
 impl Comparison {
-    /// Returns `None` if the term does not begin with a path and an operator.
-    pub fn parse(term: &str) -> Result<Option<Comparison>, &'static str> {
-        let (name, rest) = term.split_at(term.find(|it| !is_of_path(it)).unwrap_or(term.len()));
-        let steps = name.split(['.', '[', ']']).filter(|it| !it.is_empty());
-        let mut path = Vec::from_iter(steps.map(String::from));
-        let mut operators = OPERATORS.into_iter();
-        let operator = operators.find(|(sign, _)| rest.trim_start().starts_with(sign));
-        let Some((sign, accepted)) = operator.filter(|_| !path.is_empty()) else {
-            return Ok(None);
-        };
-        let value = rest.trim_start()[sign.len()..].trim_start();
-        match (value, term.contains(' ')) {
-            ("", true) => return Err("a comparison needs a value, as in user.id = 12"),
-            // Base64 ends like this.
-            ("", false) => return Ok(None),
-            _ => {}
-        }
-        let source = match (&path[0][..], name.strip_prefix("header.")) {
-            (_, Some(header)) => {
-                path.clear();
-                Source::Header(header.into())
-            }
-            ("key", _) => {
-                path.remove(0);
-                Source::Key
-            }
-            ("value", _) => {
-                path.remove(0);
-                Source::Value
-            }
-            _ => Source::Value,
-        };
-        let text = unquoted(value).unwrap_or_else(|| value.into());
-        let test = match sign {
-            "~" => Test::Contains(Text::new(&text)),
-            _ => Test::Compares {
-                text,
-                number: Number::parse(value),
-                accepted,
-            },
-        };
-        Ok(Some(Comparison { source, path, test }))
-    }
-
     fn passes(&self, bytes: Option<&[u8]>) -> bool {
         let bytes = bytes.unwrap_or(b"null");
         let bytes = match bytes.split_at_checked(SCHEMA_HEADER_BYTES) {

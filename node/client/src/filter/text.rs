@@ -13,11 +13,6 @@ pub struct Text {
     compact: Option<String>,
 }
 
-/// The content of a JSON string.
-pub fn unquoted(text: &str) -> Option<String> {
-    serde_json::from_str(text).ok()
-}
-
 /// Like `String::from_utf8_lossy`, with `from_utf8`'s fast path for ASCII.
 pub fn lossy(bytes: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
