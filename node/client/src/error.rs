@@ -1,6 +1,6 @@
 //! The client's errors, and the retry loop for those that are temporary.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use std::{io, thread};
 
 use seedlog_base::random::RandomError;
@@ -68,6 +68,20 @@ pub enum ClientErrorKind {
     NoSuchPartition { topic: String, index: i32 },
     #[error("{topic}: no such topic or partition")]
     NothingSelected { topic: String },
+    #[error("topic {topic}: {source}")]
+    TimeAsOffset { topic: String, source: TimeAsOffset },
+}
+
+/// A number was given as an offset, but is more likely a time.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "offset {offset} is beyond the end, which is at {end}, and looks like a time; give that time as {}",
+    humantime::format_rfc3339_millis(*time).to_string().replace(".000Z", "Z")
+)]
+pub struct TimeAsOffset {
+    pub offset: i64,
+    pub end: i64,
+    pub time: SystemTime,
 }
 
 /// The broker has refused a login, or has not proved that it knows the user.

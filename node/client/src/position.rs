@@ -1,14 +1,52 @@
 //! A position in a topic, as the command line and the HTTP API accept it, and its resolution to offsets.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::str::FromStr;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use seedlog_core::api::TopicMetadata;
 
-use crate::error::ClientError;
+use crate::error::{ClientError, ClientErrorKind, TimeAsOffset};
 use crate::routing::Client;
 use crate::topics::{offsets, Isolation, EARLIEST, LATEST};
+
+const EXPECTED: &str =
+    "expected start, end, an offset, -N for the last N, an age (10m, 2h, 3days) or a time in UTC \
+                        (2026-12-19T18:00:00Z)";
+/// The years 2001 to 2099, in seconds since 1970.
+const PLAUSIBLE_SECONDS: Range<u64> = 1_000_000_000..4_102_444_800;
+
+/// The time that a number is as seconds, ms, µs or ns since 1970, or as a date such as 20261219, if that time is plausible.
+pub fn as_time(number: i64) -> Option<SystemTime> {
+    let number = u64::try_from(number).ok()?;
+    let units = [
+        Duration::from_secs,
+        Duration::from_millis,
+        Duration::from_micros,
+        Duration::from_nanos,
+    ];
+    let (year, month, day) = (number / 10_000, number / 100 % 100, number % 100);
+    let date = humantime::parse_rfc3339(&format!("{year}-{month:02}-{day:02}T00:00:00Z")).ok();
+    let date = date.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    let mut readings = units.into_iter().map(|it| it(number)).chain(date);
+    let since_1970 = readings.find(|it| PLAUSIBLE_SECONDS.contains(&it.as_secs()))?;
+    Some(UNIX_EPOCH + since_1970)
+}
+
+/// Parses a time with `Z`, or with an offset such as `+02:00`, `+0200` or `+02`.
+pub fn rfc3339_as_ms(text: &str) -> Option<i64> {
+    let (local, zone) = text.split_at(text.rfind(['Z', '+', '-'])?);
+    let hours_and_minutes = match zone.replace(':', "") {
+        zone if zone == "Z" => 0,
+        zone if [3, 5].contains(&zone.len()) => format!("{zone:0<5}").parse::<i64>().ok()?,
+        _ => return None,
+    };
+    let (hours, minutes) = (hours_and_minutes / 100, hours_and_minutes % 100);
+    let local = humantime::parse_rfc3339(&format!("{local}Z")).ok()?;
+    let local_ms = local.duration_since(UNIX_EPOCH).ok()?.as_millis() as i64;
+    (hours.abs() < 24 && minutes.abs() < 60).then_some(local_ms - (60 * hours + minutes) * 60_000)
+}
 
 /// A position in each partition of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +64,16 @@ pub enum Position {
 }
 
 impl Position {
+    /// Refuses an offset that is beyond all these ends and looks like a time. It would be clamped to the end, so a trim
+    /// would delete every record, and a group would skip them.
+    pub fn check(self, ends: impl IntoIterator<Item = i64>) -> Result<(), TimeAsOffset> {
+        let (Position::Offset(offset), Some(end)) = (self, ends.into_iter().max()) else {
+            return Ok(());
+        };
+        let time = as_time(offset).filter(|_| offset > end);
+        time.map_or(Ok(()), |time| Err(TimeAsOffset { offset, end, time }))
+    }
+
     /// [`Position::offsets`] for a reader of this isolation level, whose partitions end at `ends`.
     pub fn isolated_offsets(
         self,
@@ -54,6 +102,10 @@ impl Position {
         if self == Position::End {
             return Ok(ends.clone());
         }
+        self.check(ends.values().copied()).map_err(|source| {
+            let topic = topic.name().into();
+            ClientErrorKind::TimeAsOffset { topic, source }
+        })?;
         let mut found = offsets(client, topic, self.timestamp())?;
         for (index, offset) in &mut found {
             *offset = self.resolve(*offset, ends.get(index).copied().unwrap_or(0));
@@ -102,22 +154,58 @@ impl FromStr for Position {
             "end" | "latest" => return Ok(Position::End),
             _ => {}
         }
+        // humantime ignores a zone that follows a fraction of a second.
+        if text
+            .get("2026-12-19".len()..)
+            .is_some_and(|it| it.contains(['+', '-']))
+        {
+            let time = rfc3339_as_ms(&text.replacen(' ', "T", 1));
+            return time.map(|it| Position::Time(it.max(0))).ok_or(EXPECTED);
+        }
         let ago = humantime::parse_duration(text);
         let ago = ago.ok().and_then(|ago| SystemTime::now().checked_sub(ago));
         let written = |text: &str| humantime::parse_rfc3339_weak(text).ok();
         let time = ago
             .or(written(text))
             .or(written(&format!("{text} 00:00:00")));
-        time.map(since_1970).ok_or(
-            "expected start, end, an offset, -N for the last N, an age (10m, 2h, 3days) or a time in UTC \
-             (2026-12-19T18:00:00Z)",
-        )
+        time.map(since_1970).ok_or(EXPECTED)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_offset_beyond_every_end_must_not_look_like_a_time() {
+        let check = |offset, end| {
+            Position::Offset(offset)
+                .check([0, end])
+                .map_err(|it| it.to_string())
+        };
+        for (offset, time) in [
+            (20_261_219, "2026-12-19T00:00:00Z"),
+            (1_799_035_610, "2027-01-04T04:06:50Z"),
+            (1_799_035_610_613, "2027-01-04T04:06:50.613Z"),
+            (1_799_035_610_613_000, "2027-01-04T04:06:50.613Z"),
+            (1_799_035_610_613_000_000, "2027-01-04T04:06:50.613Z"),
+        ] {
+            let error = check(offset, 3).expect_err(time);
+            assert!(error.ends_with(time), "{error}");
+            assert!(matches!(time.parse(), Ok(Position::Time(_))));
+            assert_eq!(check(offset, offset), Ok(()));
+        }
+        for offset in [
+            4,
+            20_300_000,
+            999_999_999,
+            9_999_999_999,
+            9_999_999_999_999,
+            i64::MAX,
+        ] {
+            assert_eq!(check(offset, 3), Ok(()));
+        }
+    }
 
     #[test]
     fn a_position_is_a_word_an_offset_or_a_time() {
@@ -129,6 +217,9 @@ mod tests {
             ("-0", Position::BeforeEnd(0)),
             ("9223372036854775807", Position::Offset(i64::MAX)),
             ("1970-01-02T00:00:00Z", Position::Time(86_400_000)),
+            ("1970-01-02T02:00:00.5+02:00", Position::Time(86_400_500)),
+            ("1970-01-01 19:00:00-05:00", Position::Time(86_400_000)),
+            ("1970-01-02T00:00:00+00:00", Position::Time(86_400_000)),
             ("1970-01-02", Position::Time(86_400_000)),
             ("1970-01-02 00:00:01", Position::Time(86_401_000)),
         ] {
@@ -142,7 +233,14 @@ mod tests {
             (3_600_000..3_660_000).contains(&(now - hour)),
             "{hour} {now}"
         );
-        for text in ["", "-", "begin", "12 bananas", "2026-13-01T00:00:00Z"] {
+        for text in [
+            "",
+            "-",
+            "begin",
+            "12 bananas",
+            "2026-12-19T18:00:00.5 02:00",
+            "2026-13-01T00:00:00Z",
+        ] {
             assert!(text.parse::<Position>().is_err(), "{text}");
         }
     }

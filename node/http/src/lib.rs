@@ -22,6 +22,7 @@ mod login;
 mod login_tokens;
 mod memory;
 pub mod metrics;
+mod offset_check;
 mod page;
 mod path;
 mod produce;

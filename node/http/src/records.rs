@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use seedlog_client::position::as_time;
 use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
 use tokio::time::Instant;
 
@@ -57,8 +58,10 @@ pub async fn read(mut call: Call, topic: &str, index: i32) -> Result<Reply, ApiE
         }
         if !obstacles.out_of_range.is_empty() {
             let (start, end) = (at(EARLIEST).await?, at(LATEST).await?);
+            let time = as_time(offset).filter(|_| offset > end);
+            let advice = time.map_or("", |_| "; give a time as timestamp=MS, in ms since 1970");
             return Err(ApiError::invalid(format!(
-                "offset {offset} is outside {topic}/{index}, which is at {start} to {end}"
+                "offset {offset} is outside {topic}/{index}, which is at {start} to {end}{advice}"
             )));
         }
         obstacles.lasting.map_or(Ok(()), Err)?;

@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 use std::str::FromStr;
-use std::time::UNIX_EPOCH;
 
+use seedlog_client::position::rfc3339_as_ms;
 use serde::de::{Deserializer, Error};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -51,20 +51,6 @@ fn seconds_as_ms(text: &str) -> Option<i64> {
     let is_digits = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
     (is_digits(whole) && is_digits(fraction))
         .then(|| format!("{whole}{fraction:0<3.3}").parse().ok())?
-}
-
-/// Parses a time with `Z`, or with an offset such as `+02:00`, `+0200` or `+02`.
-fn rfc3339_as_ms(text: &str) -> Option<i64> {
-    let (local, zone) = text.split_at(text.rfind(['Z', '+', '-'])?);
-    let hours_and_minutes = match zone.replace(':', "") {
-        zone if zone == "Z" => 0,
-        zone if [3, 5].contains(&zone.len()) => format!("{zone:0<5}").parse::<i64>().ok()?,
-        _ => return None,
-    };
-    let (hours, minutes) = (hours_and_minutes / 100, hours_and_minutes % 100);
-    let local = humantime::parse_rfc3339(&format!("{local}Z")).ok()?;
-    let local_ms = local.duration_since(UNIX_EPOCH).ok()?.as_millis() as i64;
-    (hours.abs() < 24 && minutes.abs() < 60).then_some(local_ms - (60 * hours + minutes) * 60_000)
 }
 
 /// The ms since 1970 of a time in RFC 3339, or of a number of seconds.

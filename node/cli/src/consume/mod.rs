@@ -100,8 +100,10 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
         print_line(&format!("{topic}PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE"))?;
     }
     match (&options.group, &options.queue, &mut opened[..]) {
-        (Some(group), _, [(reader, _)]) => {
-            return consume_as_member(client, group, reader, &mut printed)
+        (Some(group), _, [(reader, topic)]) => {
+            // A refused position must not cost the group a rebalance.
+            (options.from).isolated_offsets(client, topic, &reader.ends, options.isolation)?;
+            return consume_as_member(client, group, reader, &mut printed);
         }
         (_, Some(group), [(reader, topic)]) => {
             return worker::work(client, group, reader, topic, &mut printed)

@@ -1,7 +1,7 @@
 //! `seedlog topic trim`: deletes a topic's records before a position.
 
 use clap::Args;
-use seedlog_client::error::{check_response, with_retries};
+use seedlog_client::error::{check_response, with_retries, ClientErrorKind};
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
@@ -56,9 +56,12 @@ fn trim_one(
     let after = options.to.offsets(client, &topic, &ends)?;
     if options.execute {
         with_retries(|| {
-            for (leader, request) in
-                delete_records_requests(&describe_topic(client, name)?, &after, 30_000)?
-            {
+            // The offsets mean nothing in a new topic of the same name.
+            let now = describe_topic(client, name)?;
+            if now.id != topic.id {
+                return Err(ClientErrorKind::TopicRecreated { topic: name.into() }.into());
+            }
+            for (leader, request) in delete_records_requests(&now, &after, 30_000)? {
                 check_response(&client.call_at(leader, &request)?, &format!("topic {name}"))?;
             }
             Ok(())

@@ -54,5 +54,24 @@ pub async fn plan(
         let after = position.resolve(*found.get(index)?, end);
         Some((*index, Planned { after, start, end }))
     });
-    Ok(each.collect())
+    let planned = each.collect();
+    check_offsets(topic, positions, &planned).map(|()| planned)
+}
+
+/// [`Position::check`] for the offsets that a client has given. Partitions with the same offset count together.
+fn check_offsets(
+    topic: &str,
+    positions: &Positions,
+    planned: &BTreeMap<i32, Planned>,
+) -> Result<(), ApiError> {
+    let mut ends = BTreeMap::<_, Vec<_>>::new();
+    for (index, it) in planned {
+        if let Position::Offset(offset) = positions[index] {
+            ends.entry(offset).or_default().push(it.end);
+        }
+    }
+    let checked = ends
+        .into_iter()
+        .try_for_each(|(offset, ends)| Position::Offset(offset).check(ends));
+    checked.map_err(|it| ApiError::invalid(format!("topic {topic}: {it}")))
 }

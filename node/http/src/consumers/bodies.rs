@@ -1,11 +1,14 @@
 //! The bodies of the consumer routes.
 
+use seedlog_client::position::Position;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::call::Format;
+use crate::client::Client;
 use crate::error::ApiError;
 use crate::json::{List, Object};
+use crate::offset_check::check_position;
 use crate::scalars::{timestamp_ms, unquoted, Integer};
 
 /// The most topics or partitions in one body.
@@ -104,12 +107,15 @@ pub struct Offset {
 }
 
 impl Offset {
-    /// The offset, which must not be below `least`. The one after it exists too.
-    pub fn checked(&self, least: i64) -> Result<i64, ApiError> {
-        match self.offset {
-            Integer(offset) if (least..i64::MAX).contains(&offset) => Ok(offset),
-            Integer(other) => Err(ApiError::invalid(format!("{other} is not an offset"))),
+    /// The offset, which must not be below `least`, and must not be a time. The one after it exists too.
+    pub async fn checked(&self, client: &Client, least: i64) -> Result<i64, ApiError> {
+        let (Integer(offset), Integer(index)) = (self.offset, self.partition);
+        if !(least..i64::MAX).contains(&offset) {
+            return Err(ApiError::invalid(format!("{offset} is not an offset")));
         }
+        let (position, advice) = (Position::Offset(offset), " in the `timestamps` of a seek");
+        check_position(client, &self.topic.0, &[index], position, advice).await?;
+        Ok(offset)
     }
 }
 

@@ -246,7 +246,7 @@ impl Entry {
             let mut metadata = BTreeMap::new();
             for Object(it) in given.0 {
                 let key = TopicPartition::new(&it.topic.0, it.partition.0);
-                offsets.insert(key.clone(), it.checked(-1)? + 1);
+                offsets.insert(key.clone(), it.checked(&call.client, -1).await? + 1);
                 metadata.insert(key, it.metadata);
             }
             let metadata_of = |key: &TopicPartition| metadata[key].clone();
@@ -271,7 +271,7 @@ impl Entry {
         let body: Seek = call.read_json().await?;
         let mut positions = BTreeMap::new();
         for Object(it) in body.offsets.unwrap_or_default().0 {
-            let offset = it.checked(0)?;
+            let offset = it.checked(&call.client, 0).await?;
             positions.insert(TopicPartition::new(&it.topic.0, it.partition.0), offset);
         }
         let mut by_time = BTreeMap::<_, Vec<TopicPartition>>::new();

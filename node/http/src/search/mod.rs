@@ -24,6 +24,7 @@ use crate::call::{Call, Format, IsolationLevel};
 use crate::client::Client;
 use crate::error::{needs_on_topic, ApiError};
 use crate::json::List;
+use crate::offset_check::check_position;
 use crate::reply::{self, Reply};
 use crate::scalars::{Integer, Parsed};
 use crate::topics::chosen;
@@ -82,9 +83,11 @@ async fn ranges(
     start: Option<Position>,
     end: Option<Position>,
 ) -> Result<Vec<Range>, ApiError> {
-    let log_ends = client
-        .offsets(topic, &Vec::from_iter(indexes), LATEST)
-        .await?;
+    let indexes = Vec::from_iter(indexes);
+    for position in start.into_iter().chain(end) {
+        check_position(client, topic, &indexes, position, "").await?;
+    }
+    let log_ends = client.offsets(topic, &indexes, LATEST).await?;
     let starts = client
         .resolve(topic, start.unwrap_or(Position::Start), &log_ends)
         .await?;
