@@ -125,7 +125,7 @@ stage queues everything "share groups with real clients and tools, beside Kafka,
   'broker; held 9 "clients and stories" 1200 .ci/queues/run'
 stage http all_but_pages "the HTTP API against its OpenAPI document, while brokers fail, and at its limits" \
   'broker; held 20 "checks and limits" 900 .ci/http/run'
-stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 29 steps 900 .ci/console/run'
+stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 32 steps 900 .ci/console/run'
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
   'broker; held 46 "mistakes, runs and recipes" 1800 .ci/chaos/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'

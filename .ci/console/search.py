@@ -112,10 +112,55 @@ def copies(viewer: Viewer, shop: Shop) -> None:
     held("an edited record is sent with its other bytes unchanged, and a link opens one record")
 
 
+def slips(viewer: Viewer, shop: Shop) -> None:
+    def produce(topic: str, lines: str) -> None:
+        output([shop.cluster.binary, "produce", topic, "-o", "json", "-b", shop.cluster.addresses], lines)
+
+    def lines(topic: str) -> list[str]:
+        return sorted(shop.cluster.seedlog("consume", topic, "--until-end", "-o", "json").splitlines())
+
+    for topic in ("keyed", "restored"):
+        shop.cluster.create(topic, 6)
+    versions = [("ann", {"state": "open"}), ("ann", {"state": "paid"}), ("ann", None), ("bob", "v1"), ("bob", "v2")]
+    produce("keyed", "".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in versions))
+    viewer.open("topic", name="keyed")
+    with viewer.page.expect_download() as download:
+        viewer.press("Download 5 records")
+    produce("restored", Path(download.value.path()).read_text())
+    assert lines("restored") == lines("keyed"), lines("restored")
+    held("a download of the newest records imports in the order of the log")
+    viewer.open("topic", name="keyed", filter="total > 1,000")
+    viewer.sees("total > 1000.5")
+    viewer.open("topic", name="keyed", start=1799035610613)
+    viewer.sees("give that time as 2027-01-04T04:06:50.613Z")
+    viewer.press("Trim")
+    viewer.page.get_by_label("Delete before").fill("1799035610")
+    expect(viewer.page.get_by_role("dialog")).to_contain_text("give that time as 2027-01-04T04:06:50Z")
+    viewer.press("Close")
+    viewer.open("topic", name="keyed", filter="key = 'ann' AND NOT ($.state <> paid OR value = null)")
+    expect(viewer.values).to_have_text(['{"state": "paid"}'])
+    held("a filter takes the usual spellings; a foreign comparison, and a time in place of an offset, are refused")
+    viewer.press("Edit and send")
+    key, partition = (viewer.page.locator(f"form.send [name={it}]") for it in ("key", "to"))
+    copied = partition.input_value()
+    assert copied, "the copy has no partition"
+    for typed, wanted in (("cy", ""), ("ann", copied), ("cy", "")):
+        key.fill(typed)
+        expect(partition).to_have_value(wanted)
+    viewer.press("Send")
+    viewer.sees("Written to partition 4 ")
+    partition.fill("5")
+    key.fill("dan")
+    viewer.press("Send")
+    viewer.sees("Written to partition 5 ")
+    held("a copy with another key goes to that key's partition, unless the viewer has typed one")
+
+
 def run(viewer: Viewer, shop: Shop) -> None:
     fill(shop)
     needle(viewer)
     stopped(viewer)
     formats(viewer)
     copies(viewer, shop)
-    shop.cluster.seedlog("topic", "rm", "wide", "mixed", "copied")
+    slips(viewer, shop)
+    shop.cluster.seedlog("topic", "rm", "wide", "mixed", "copied", "keyed", "restored")

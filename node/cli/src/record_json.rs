@@ -13,6 +13,7 @@ use seedlog_net::records::{Borrowed, Record};
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
+use serde_json::Value;
 
 type Headers = Vec<(String, Option<Bytes>)>;
 
@@ -156,13 +157,15 @@ struct Object<'a> {
     headers: Option<&'a RawValue>,
     key_encoding: Encoding,
     value_encoding: Encoding,
+    key_text: Option<String>,
+    value_text: Option<String>,
     #[serde(alias = "ts")]
     timestamp: Option<i64>,
     partition: Option<i32>,
-    #[serde(rename = "offset")]
-    _offset: IgnoredAny,
-    #[serde(rename = "topic")]
-    _topic: IgnoredAny,
+    #[serde(borrow)]
+    offset: Option<&'a RawValue>,
+    #[serde(borrow)]
+    topic: Option<&'a RawValue>,
     #[serde(rename = "tstype")]
     _timestamp_type: IgnoredAny,
     #[serde(rename = "broker")]
@@ -176,6 +179,9 @@ pub struct Parsed {
     /// The timestamp and the partition, if the line gives them.
     pub timestamp: Option<i64>,
     pub partition: Option<i32>,
+    /// Where the record came from, if the line says so. The topic is in JSON.
+    pub offset: Option<i64>,
+    pub topic: Option<String>,
 }
 
 impl Parsed {
@@ -206,8 +212,8 @@ pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
         }
     })?;
     let record = Record {
-        key: decoded(object.key, object.key_encoding)?,
-        value: decoded(object.value, object.value_encoding)?,
+        key: restored(object.key, object.key_encoding, object.key_text)?,
+        value: restored(object.value, object.value_encoding, object.value_text)?,
         headers: object.headers.map_or(Ok(Vec::new()), headers)?,
         ..Record::default()
     };
@@ -215,6 +221,10 @@ pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
         record,
         timestamp: object.timestamp,
         partition: object.partition,
+        offset: object
+            .offset
+            .and_then(|it| it.get().trim_matches('"').parse().ok()),
+        topic: object.topic.map(|it| it.get().into()),
     })
 }
 
@@ -262,6 +272,19 @@ fn decoded(value: Option<&RawValue>, encoding: Encoding) -> Result<Option<Bytes>
         (Some(text), Encoding::Base64) => Some(STANDARD.decode(text)?.into()),
         (other, _) => other,
     })
+}
+
+/// The HTTP API shows stored JSON as JSON, and adds its `text` where that loses bytes. An edit of the JSON wins over the text.
+fn restored(
+    value: Option<&RawValue>,
+    encoding: Encoding,
+    text: Option<String>,
+) -> Result<Option<Bytes>, JsonError> {
+    let tree = |json: &str| serde_json::from_str::<Value>(json).ok();
+    match text.filter(|it| tree(it) == tree(value.map_or("null", RawValue::get))) {
+        Some(text) => Ok(Some(text.into())),
+        None => decoded(value, encoding),
+    }
 }
 
 /// Keeps the order of an object's members and repeated names, as Kafka's headers do.
@@ -346,6 +369,15 @@ mod tests {
             let read = parse(format!(r#"{{"value": {value} }}"#).as_bytes()).expect(value);
             assert_eq!(read.record.value, Some(value.into()));
         }
+    }
+
+    #[test]
+    fn the_stored_text_counts_unless_the_json_was_edited() {
+        let value = |line: &str| parse(line.as_bytes()).expect(line).record.value;
+        let with = |json| value(&format!(r#"{{"value": {json}, "value_text": "[1,\n 2]"}}"#));
+        assert_eq!(with("[1,2]"), Some("[1,\n 2]".into()));
+        assert_eq!(with("[1,3]"), Some("[1,3]".into()));
+        assert_eq!(with("null"), None);
     }
 
     #[test]

@@ -40,6 +40,7 @@ pub struct Page {
     out: Vec<u8>,
     format: Format,
     framing: Framing,
+    is_for_import: bool,
     /// The bytes of keys and values, and the records, that may still be added.
     bytes_left: usize,
     records_left: usize,
@@ -65,12 +66,31 @@ pub fn encode(format: Format, topic: &str, index: i32, record: &Borrowed) -> Vec
     page.out
 }
 
+/// [`encode`] with the further fields that let `seedlog produce` restore the bytes of the key and the value.
+pub fn encode_for_import(format: Format, topic: &str, index: i32, record: &Borrowed) -> Vec<u8> {
+    let mut page = Page::new(format, Framing::Array, 0, 0);
+    page.is_for_import = true;
+    page.put_record(topic, index, record);
+    page.out
+}
+
+/// Whether `seedlog produce` would take this JSON for something else: a string's content, no value, or base64.
+fn is_notation(json: &[u8]) -> bool {
+    let first_name = json
+        .strip_prefix(b"{\"")
+        .and_then(|it| it.split(|it| *it == b'"').next());
+    // An escape may spell that name too.
+    let is_base64 = first_name.is_some_and(|it| it == b"base64" || it.contains(&b'\\'));
+    json == b"null" || json.starts_with(b"\"") || is_base64
+}
+
 impl Page {
     pub fn new(format: Format, framing: Framing, max_bytes: usize, max_records: usize) -> Page {
         Page {
             out: Vec::new(),
             format,
             framing,
+            is_for_import: false,
             bytes_left: max_bytes,
             records_left: max_records.max(1),
             filter: None,
@@ -124,17 +144,28 @@ impl Page {
     }
 
     /// Except in the format binary, bytes that do not appear as JSON come with a field that names their encoding.
-    fn put_field(&mut self, name: &str, format: Format, bytes: Option<&[u8]>) {
+    fn put_field(&mut self, name: &str, bytes: Option<&[u8]>) {
         [",\"", name, "\":"].iter().for_each(|it| self.put(it));
-        let (Format::Json | Format::Text, Some(bytes)) = (format, bytes) else {
-            return self.put_base64(bytes);
+        let (Format::Json | Format::Text, Some(bytes)) = (self.format, bytes) else {
+            self.put_base64(bytes);
+            if self.is_for_import && bytes.is_some() {
+                self.put_encoding(name, "base64");
+            }
+            return;
         };
         let text = std::str::from_utf8(bytes).ok();
         let raw = text
-            .filter(|_| format == Format::Json)
+            .filter(|_| self.format == Format::Json)
             .and_then(|it| serde_json::from_str::<&RawValue>(it).ok());
         let encoding = match (raw.and_then(|it| json::compact(it.get())), text) {
-            (Some(json), _) => return self.out.extend_from_slice(&json),
+            (Some(json), text) => {
+                self.out.extend_from_slice(&json);
+                if self.is_for_import && (*json != *bytes || is_notation(&json)) {
+                    [",\"", name, "_text\":"].iter().for_each(|it| self.put(it));
+                    self.put_string(text.unwrap_or_default());
+                }
+                return;
+            }
             // An escaped control character takes six bytes.
             (None, Some(text))
                 if !text.contains(|it: char| it.is_control() && !it.is_ascii_whitespace()) =>
@@ -147,6 +178,10 @@ impl Page {
                 "base64"
             }
         };
+        self.put_encoding(name, encoding);
+    }
+
+    fn put_encoding(&mut self, name: &str, encoding: &str) {
         [",\"", name, "_encoding\":\"", encoding, "\""]
             .iter()
             .for_each(|it| self.put(it));
@@ -187,12 +222,8 @@ impl Page {
             self.put(name);
             self.put(itoa::Buffer::new().format(number));
         }
-        self.put_field("key", self.format, record.key);
-        self.put_field("value", self.format, record.value);
-        let header_format = match self.format {
-            Format::Text => Format::Text,
-            Format::Json | Format::Binary => Format::Binary,
-        };
+        self.put_field("key", record.key);
+        self.put_field("value", record.value);
         for (nth, (name, value)) in record.headers.iter().enumerate() {
             self.put(if nth == 0 {
                 ",\"headers\":[{\"name\":"
@@ -200,7 +231,13 @@ impl Page {
                 "},{\"name\":"
             });
             self.put_string(&String::from_utf8_lossy(name));
-            self.put_field("value", header_format, *value);
+            match self.format {
+                Format::Text => self.put_field("value", *value),
+                Format::Json | Format::Binary => {
+                    self.put(",\"value\":");
+                    self.put_base64(*value);
+                }
+            }
         }
         self.put(if record.headers.is_empty() {
             "}"

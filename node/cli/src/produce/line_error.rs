@@ -21,7 +21,7 @@ pub enum LineError {
     Json(#[from] JsonError),
     #[error(
         "{topic} has no partition {index} (it has {count}, numbered from 0); add partitions with `seedlog topic \
-         alter {topic} --partitions N`"
+         alter {topic} --partitions N`, or let the keys choose with --by-key"
     )]
     NoSuchPartition {
         topic: String,

@@ -48,6 +48,10 @@ pub struct Produce {
     /// Send all records to this partition.
     #[arg(long, short = 'p')]
     partition: Option<i32>,
+    /// Ignore the partitions in the lines of JSON, and choose each record's partition by its key. Use it for a topic with
+    /// another number of partitions.
+    #[arg(long, conflicts_with = "partition")]
+    by_key: bool,
     /// Add a header to every record, as name=value; may be repeated.
     #[arg(long = "header", short = 'H', value_parser = header)]
     headers: Vec<(String, String)>,
@@ -110,7 +114,7 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
     let doubts = &mut Doubts::new(options.raw);
     if is_new {
         // A bad file must not leave an empty topic behind.
-        check(&input, options, doubts, |_| Ok(())).map_err(none_sent)?;
+        check(&input, options, doubts, None).map_err(none_sent)?;
         create_topic(&mut client, &options.topic)?;
     }
     let transactional = options
@@ -118,7 +122,7 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
         .as_deref()
         .map(|id| (id, options.transaction_timeout));
     let mut sender = Sender::new(client, &options.topic, transactional, now())?;
-    let sent = check(&input, options, doubts, |it| sender.check(it, now()))
+    let sent = check(&input, options, doubts, Some(&mut sender))
         .map(|total| sender.show_progress(total))
         .and_then(|()| match transactional {
             Some(_) => send_whole(&mut sender, options, &input, doubts),
@@ -196,7 +200,7 @@ fn check(
     input: &Input,
     options: &Produce,
     doubts: &mut Doubts,
-    mut admit: impl FnMut(&Parsed) -> Result<(), LineError>,
+    mut sender: Option<&mut Sender>,
 ) -> Result<Option<u64>, CommandError> {
     if !input.is_repeatable() {
         return Ok(None);
@@ -209,7 +213,9 @@ fn check(
     let mut check_all = || {
         let mut count = 0;
         while let Some(parsed) = next_record(&mut lines, options, doubts, || Ok(()))? {
-            admit(&parsed).map_err(Stop::BadLine)?;
+            if let Some(sender) = &mut sender {
+                admit(sender, options, doubts, lines.number, &parsed, now())?;
+            }
             count += 1;
         }
         Ok(Some(count))
@@ -220,6 +226,23 @@ fn check(
         .as_ref()
         .map_or("; nothing was sent", |_| "");
     check_all().map_err(|stop| failure(stop, lines.number, consequence))
+}
+
+/// Checks the record of line `number` against the topic.
+fn admit(
+    sender: &mut Sender,
+    options: &Produce,
+    doubts: &mut Doubts,
+    number: u64,
+    parsed: &Parsed,
+    now: i64,
+) -> Result<(), Stop> {
+    sender.check(parsed, now).map_err(Stop::BadLine)?;
+    if options.partition.is_none() {
+        doubts.check_partition(number, parsed, sender.rules().partitions);
+    }
+    doubts.check_timestamp(number, parsed, sender.rules(), now);
+    Ok(())
 }
 
 fn failure(stop: Stop, line: u64, consequence: &'static str) -> CommandError {
@@ -285,7 +308,7 @@ fn send_lines(
         }
     })? {
         let now = now();
-        sender.check(&parsed, now).map_err(Stop::BadLine)?;
+        admit(sender, options, doubts, lines.number, &parsed, now)?;
         parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
         sender.add(parsed, now).map_err(CommandError::from)?;
     }
@@ -305,8 +328,11 @@ fn next_record(
             return Ok(None);
         };
         doubts.check_line(number, line, options.key_separator.is_some());
-        if let Some(parsed) = parse(line, options).map_err(Stop::BadLine)? {
+        if let Some(mut parsed) = parse(line, options).map_err(Stop::BadLine)? {
             doubts.check_record(number, &parsed);
+            parsed.partition = options
+                .partition
+                .or(parsed.partition.filter(|_| !options.by_key));
             return Ok(Some(parsed));
         }
     }
@@ -337,7 +363,6 @@ fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, LineError> {
             None => return Err(LineError::NoSeparator(separator.clone())),
         },
     };
-    parsed.partition = options.partition.or(parsed.partition);
     let headers =
         (options.headers.iter()).map(|(name, value)| (name.clone(), Some(value.clone().into())));
     parsed.record.headers.extend(headers);

@@ -25,6 +25,10 @@ pub struct Rules {
     /// How many partitions the topic has.
     pub partitions: u32,
     is_compacted: bool,
+    /// The age at which retention deletes a record, in ms.
+    pub retention_ms: Option<i64>,
+    /// Whether the broker replaces each timestamp with its own.
+    pub has_append_time: bool,
     batch_bytes_max: usize,
     /// How far a timestamp may be ahead of the clock, in ms.
     lead: RangeInclusive<i64>,
@@ -59,6 +63,10 @@ impl Rules {
             topic: topic.into(),
             partitions,
             is_compacted: text("cleanup.policy").is_some_and(|it| it.contains("compact")),
+            retention_ms: Some(bound("retention.ms")).filter(|it| {
+                *it >= 0 && text("cleanup.policy").is_some_and(|it| it.contains("delete"))
+            }),
+            has_append_time: text("message.timestamp.type") == Some("LogAppendTime"),
             batch_bytes_max: usize::try_from(bound("max.message.bytes")).unwrap_or(usize::MAX),
             lead,
         })

@@ -10,6 +10,7 @@ use seedlog_client::partitioner::hash_of;
 use seedlog_client::records::new_producer;
 use seedlog_client::routing::Client;
 use seedlog_client::{clock, producer};
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::planted::Knobs;
 use seedlog_net::proxy::{size_bound, Producer, BATCH_BYTES};
 use seedlog_net::records::Record;
@@ -28,6 +29,21 @@ const METADATA_REFRESH_MS: u64 = 60_000;
 struct Batch {
     records: Vec<Record>,
     bytes: usize,
+}
+
+/// Makes a denial name the missing right. A user who may write no topic is already denied a producer id, and the
+/// broker then blames the rights on the cluster.
+fn needs_write(topic: &str, error: ClientError) -> ClientError {
+    match error.code() {
+        ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed => {
+            ClientError::broker(
+                ErrorCode::TopicAuthorizationFailed,
+                &format!("topic {topic}"),
+                Some("not authorized: this needs the right WRITE on the topic"),
+            )
+        }
+        _ => error,
+    }
 }
 
 /// An idempotent producer for one topic.
@@ -54,13 +70,13 @@ impl<'a> Sender<'a> {
         transactional: Option<(&str, i32)>,
         now: i64,
     ) -> Result<Sender<'a>, ClientError> {
-        let rules = Rules::of(&mut client, topic)?;
+        let rules = Rules::of(&mut client, topic).map_err(|it| needs_write(topic, it))?;
         let transaction =
             transactional.map(|(id, timeout_ms)| Transaction::new(&mut client, id, timeout_ms));
         let transaction = transaction.transpose()?;
         let session = match &transaction {
             Some(it) => it.session(),
-            None => new_producer(&mut client)?,
+            None => new_producer(&mut client).map_err(|it| needs_write(topic, it))?,
         };
         Ok(Sender {
             rules,
@@ -106,6 +122,10 @@ impl<'a> Sender<'a> {
             self.refresh_rules(now);
             self.rules.check(parsed, now)
         })
+    }
+
+    pub fn rules(&self) -> &Rules {
+        &self.rules
     }
 
     fn partition_for(&mut self, key: Option<&Bytes>, now: i64) -> i32 {
@@ -161,13 +181,14 @@ impl<'a> Sender<'a> {
             return Ok(());
         };
         if let Some(transaction) = &mut self.transaction {
-            transaction.add(&mut self.client, self.topic, partition)?;
+            let added = transaction.add(&mut self.client, self.topic, partition);
+            added.map_err(|it| needs_write(self.topic, it))?;
         }
         let target = (self.topic.into(), partition);
         (self.producer).submit_batch(clock::now(), target, batch.records);
         let mut acknowledged = 0;
         let result = producer::flush(&mut self.client, &mut self.producer, &mut acknowledged);
         self.sent.inc(acknowledged);
-        result
+        result.map_err(|it| needs_write(self.topic, it))
     }
 }

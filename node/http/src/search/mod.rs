@@ -146,6 +146,7 @@ pub async fn page(mut call: Call, name: &str) -> Result<Reply, ApiError> {
         topic: name.into(),
         filter: body.filter.map(|Parsed(it)| it),
         format: body.format.unwrap_or(Format::Json),
+        is_for_import: false,
         order: body.order.unwrap_or(Order::Oldest),
         records_max: records_max.clamp(1, PAGE_RECORDS_MAX),
     };
@@ -176,6 +177,7 @@ pub async fn stream(mut call: Call, name: &str) -> Result<Reply, ApiError> {
         topic: name.into(),
         filter: call.parsed("filter")?,
         format: call.format()?,
+        is_for_import: true,
         order: Order::ByPartition,
         // The bytes bound a page.
         records_max: left.max(1),

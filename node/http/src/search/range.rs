@@ -42,6 +42,7 @@ pub struct Query {
     pub topic: String,
     pub filter: Option<Filter>,
     pub format: Format,
+    pub is_for_import: bool,
     pub order: Order,
     /// The most records of a page.
     pub records_max: usize,
@@ -103,7 +104,12 @@ impl Step<'_> {
             .as_ref()
             .is_none_or(|it| it.matches(record))
         {
-            let json = page::encode(self.query.format, &self.query.topic, self.index, record);
+            let encode = if self.query.is_for_import {
+                page::encode_for_import
+            } else {
+                page::encode
+            };
+            let json = encode(self.query.format, &self.query.topic, self.index, record);
             self.match_bytes += json.len();
             self.matches.push_back(Match {
                 offset: record.offset,

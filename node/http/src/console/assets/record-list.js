@@ -3,7 +3,7 @@
 
 import { decode, encode, jsonLine, toBase64 } from './bytes.js';
 import { act, h, redraw } from './dom.js';
-import { dateTime, whole } from './text.js';
+import { dateTime, distance, whole } from './text.js';
 import { FORMATS, block, preview } from './value.js';
 import { href, input, muted, notice, select } from './widgets.js';
 
@@ -53,8 +53,10 @@ export const heldNotice = (query, partitions) =>
   partitions.some((it) => it.stable != null && it.stable !== it.end) &&
   notice('plain', 'An open transaction hides the newest records. Choose “Uncommitted too” to see them.');
 
+/** The file is in the order of the logs, so that its import ends on each key's newest value. */
 export function download(name, records) {
-  const url = URL.createObjectURL(new Blob(records.map(jsonLine), { type: 'application/x-ndjson' }));
+  const sorted = [...records].sort((a, b) => a.partition - b.partition || distance(b.offset, a.offset));
+  const url = URL.createObjectURL(new Blob(sorted.map(jsonLine), { type: 'application/x-ndjson' }));
   Object.assign(document.createElement('a'), { href: url, download: `${name}.jsonl` }).click();
   setTimeout(() => URL.revokeObjectURL(url), 60000);
 }

@@ -53,7 +53,14 @@ function recordOf(form) {
 /** Returns the form's `view`, which takes the number of partitions. `sent` runs after a record is written. */
 export function sendForm(topic, sent, record = {}) {
   const form = formOf(record);
-  let [outcome, isBusy] = [null, false];
+  let [outcome, isBusy, isPlaced] = [null, false, false];
+  const copied = { ...form };
+
+  /** The copied partition belongs to the copied key. One that the viewer has typed stays. */
+  function place({ target }) {
+    isPlaced ||= target.name === 'to';
+    if (!isPlaced) form.to = form.key === copied.key && form.keyAs === copied.keyAs ? copied.to : '';
+  }
 
   async function send() {
     if (isBusy) return;
@@ -77,7 +84,7 @@ export function sendForm(topic, sent, record = {}) {
       null,
       h(
         'form.send',
-        { key: record.offset, onsubmit: act(send) },
+        { key: record.offset, onsubmit: act(send), oninput: act(place) },
         input('Value', form, 'value', { rows: 5, disabled: form.isNull, placeholder: 'Text or JSON, sent as typed' }),
         h(
           'div.send-more',
