@@ -9,6 +9,7 @@ mod acl;
 mod advice;
 mod arguments;
 mod bench;
+mod changes;
 mod chaos;
 mod cluster;
 mod command_config;
@@ -220,6 +221,7 @@ fn run_command() -> ExitCode {
     if let Err(error) = target::check_address(&matches) {
         return fail(&error, &matches);
     }
+    changes::prepare(&arguments, &matches);
     let named = matches
         .subcommand()
         .and_then(|it| it.1.try_get_raw("cluster_id").ok()??.next());

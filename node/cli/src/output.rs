@@ -1,6 +1,7 @@
 //! Prints the output of commands: tables on a terminal, stable lines in a pipe, or JSON.
 
 use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
@@ -13,6 +14,8 @@ use crate::error::CommandError;
 
 /// A longer cell shifts only the rest of its own row.
 const COLUMN_WIDTH_MAX: usize = 60;
+
+static OUTLIVES_READER: AtomicBool = AtomicBool::new(false);
 
 #[derive(Args, Debug)]
 pub struct OutputFlags {
@@ -65,9 +68,17 @@ pub fn print_rows<const N: usize>(
     }
 }
 
+/// Makes [`print_line`] ignore a closed pipe. Otherwise `topic rm a b | head -1` could succeed without deleting `b`.
+pub fn outlive_reader() {
+    OUTLIVES_READER.store(true, Relaxed);
+}
+
 /// Prints a line. Control characters other than tabs and line ends are escaped.
 pub fn print_line(text: &str) -> Result<(), CommandError> {
-    writeln!(io::stdout(), "{}", escape::lines(text)).map_err(CommandError::output)
+    match writeln!(io::stdout(), "{}", escape::lines(text)).map_err(CommandError::output) {
+        Err(CommandError::OutputClosed) if OUTLIVES_READER.load(Relaxed) => Ok(()),
+        other => other,
+    }
 }
 
 /// Prints a JSON value on one line.

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::path::{self, PathBuf};
 
 use clap::{Args, Subcommand};
+use seedlog_base::logging::writer::report_error;
 use seedlog_core::sasl::Mechanism;
 use serde_json::json;
 
 use crate::arguments::error::ArgumentError;
 use crate::arguments::profiles::{self, Profiles, SERVERS};
-use crate::arguments::{environment, jaas};
+use crate::arguments::{environment, jaas, overriding_default_profile};
 use crate::command_config::{self, Properties};
 use crate::error::CommandError;
 use crate::output::{or_dash, print_json, print_rows, Output};
-use crate::target::addresses;
+use crate::target::{addresses, DEFAULT_ADDRESS};
 use crate::user::password;
 
 #[derive(Debug, Subcommand)]
@@ -92,6 +93,11 @@ pub fn run(command: &Profile, output: Output) -> Result<(), CommandError> {
         Profile::Use { name, .. } => {
             name.as_ref().map(|it| profiles.read(it)).transpose()?;
             profiles.set_default(name.as_deref())?;
+            if let Some(variable) = overriding_default_profile(&environment()) {
+                report_error(&format!(
+                    "warning: commands ignore this choice while {variable} is set"
+                ));
+            }
             let text = name
                 .as_ref()
                 .map_or("no profile is the default".into(), |it| {
@@ -103,6 +109,9 @@ pub fn run(command: &Profile, output: Output) -> Result<(), CommandError> {
             profiles.remove(name)?;
             if profiles.default_name()?.as_ref() == Some(name) {
                 profiles.set_default(None)?;
+                report_error(&format!(
+                    "{name} was the default profile; commands now go to {DEFAULT_ADDRESS}"
+                ));
             }
             output.print_line(&format!("deleted {name}"), json!({"deleted": name}))
         }

@@ -1,4 +1,4 @@
-//! The flags `--bootstrap`, `--command-config` and `--profile`, which every command that talks to a broker has.
+//! The flags that choose a cluster and a login. Every command that talks to a broker has them.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
@@ -12,7 +12,7 @@ use seedlog_client::security::Security;
 use crate::command_config::{self, CommandConfig};
 use crate::error::CommandError;
 
-const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
+pub const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 
 // A doc comment here would become the help text of each command.
 #[derive(Args, Clone, Debug)]
@@ -27,6 +27,9 @@ pub struct Target {
     /// Take the address and the login from this profile; see `seedlog profile`. SEEDLOG_PROFILE also sets it.
     #[arg(long, global = true, value_name = "NAME")]
     pub profile: Option<String>,
+    /// Connect without TLS and without a login, whatever a variable or the default profile says.
+    #[arg(long, global = true, conflicts_with_all = ["command_config", "profile"])]
+    plaintext: bool,
 }
 
 /// The matches of the innermost subcommand that has these flags.

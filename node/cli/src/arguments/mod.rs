@@ -33,8 +33,8 @@ use error::{ArgumentError, PathError};
 pub use kafka_security::TLS_PASSWORDS;
 use profiles::Profiles;
 use source::{flag, flags, Entry, Key, ListenerRule, Source, CONFIG};
-pub use variables::environment;
 use variables::Environment;
+pub use variables::{environment, overriding_default_profile};
 
 /// Flags of subcommands that may also stand before them. Each takes a value.
 const ANYWHERE: [&str; 7] = [
@@ -128,6 +128,11 @@ impl Arguments {
         }
     }
 
+    /// Where the value of a flag comes from, unless it was typed.
+    pub fn origin_of(&self, long: &str) -> Option<&String> {
+        self.origins.get(&Key::Flag(long.into()))
+    }
+
     fn fail(&self, mut error: clap::Error) -> ! {
         let texts = error.context().filter_map(|(kind, value)| match value {
             ContextValue::String(text) => Some((kind, ContextValue::String(escape::line(text)))),
@@ -158,6 +163,10 @@ impl Arguments {
         let mut command = cli;
         self.commands.extend(typed.next());
         while let Some(word) = command.has_subcommands().then(|| typed.next()).flatten() {
+            if word == "--plaintext" {
+                self.words.push(word);
+                continue;
+            }
             if let Some(rest) = ANYWHERE.iter().find_map(|it| after_flag(&word, it)) {
                 let value = rest.is_empty().then(|| typed.next()).flatten();
                 self.words.extend([word].into_iter().chain(value));
@@ -213,13 +222,16 @@ impl Arguments {
         command: &Command,
         environment: &Environment,
     ) -> Result<(), ArgumentError> {
-        let variables = variables::for_client(environment)?;
+        let mut variables = variables::for_client(environment)?;
+        let is_typed = |long| flag(command, long).is_some_and(|it| self.has(it));
+        if is_typed("plaintext") {
+            let login = Key::Flag("command-config".into());
+            variables.entries.retain(|it| it.key != login);
+        }
         let profiles = Profiles::of_user(environment);
         // `cluster health --metrics` names its broker too.
-        let naming = ["bootstrap", "command-config", "metrics"];
-        let is_named = naming
-            .iter()
-            .any(|long| flag(command, long).is_some_and(|it| self.has(it)));
+        let naming = ["bootstrap", "command-config", "plaintext", "metrics"];
+        let is_named = naming.into_iter().any(is_typed);
         let name = match (
             self.values("profile").pop(),
             variables::profile(environment)?,
@@ -248,7 +260,9 @@ impl Arguments {
             )
         };
         let mut source = profiles.ok_or_else(homeless)?.source(&name)?;
-        source.push(Key::Flag("profile".into()), name, "the default profile");
+        let origin =
+            variables::profile(environment)?.map_or("the default profile", |_| variables::PROFILE);
+        source.push(Key::Flag("profile".into()), name, origin);
         self.add(command, source)
     }
 

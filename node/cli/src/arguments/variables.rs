@@ -18,7 +18,7 @@ const OF_CLIENT: [(&str, &str); 3] = [
     ("SEEDLOG_BOOTSTRAP", "bootstrap"),
     ("SEEDLOG_COMMAND_CONFIG", "command-config"),
 ];
-const PROFILE: &str = "SEEDLOG_PROFILE";
+pub const PROFILE: &str = "SEEDLOG_PROFILE";
 
 /// Variables by name.
 pub type Environment = BTreeMap<String, OsString>;
@@ -52,6 +52,12 @@ pub fn profile(environment: &Environment) -> Result<Option<&str>, ArgumentError>
         .get(PROFILE)
         .map(|it| text(PROFILE, it))
         .transpose()
+}
+
+/// A variable that is set, and that makes commands ignore the default profile.
+pub fn overriding_default_profile(environment: &Environment) -> Option<&'static str> {
+    let mut names = OF_CLIENT.iter().map(|it| it.0).chain([PROFILE]);
+    names.find(|it| environment.contains_key(*it))
 }
 
 /// Reads the variables for `-b` and `--command-config`.

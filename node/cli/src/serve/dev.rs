@@ -110,7 +110,7 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
         let console = console.map(|url| format!("console: {url}/ui/\n"));
         let advice = match &files {
             Some(files) => dev_secure::advice(files, address),
-            None => examples(address),
+            None => examples(address, " --plaintext"),
         };
         print_banner(
             address,

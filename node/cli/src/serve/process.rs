@@ -1,6 +1,6 @@
 //! The frame around a running broker: the panic hook, the log, the startup banner and the exit code.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use seedlog_base::logging::writer::{self, log, LogOptions};
@@ -35,7 +35,8 @@ pub fn run_broker(options: Options, when_ready: Option<String>) -> Result<(), Co
     let data = options.data.clone();
     Ok(broker::run(vec![options], move |addresses| {
         when_ready.iter().for_each(|it| log(Level::INFO, it));
-        print_banner(addresses[0].kafka, &data, &examples(addresses[0].kafka));
+        let address = addresses[0].kafka;
+        print_banner(address, &data, &examples(address, ""));
     })?)
 }
 
@@ -54,13 +55,10 @@ pub fn program() -> String {
     std::env::current_exe().map_or("seedlog".into(), |path| quoted(&path.display().to_string()))
 }
 
-/// The lines of the banner that show first commands.
-pub fn examples(address: SocketAddr) -> String {
+/// The lines of the banner that show first commands. They name even the default address, which a profile would replace.
+pub fn examples(address: SocketAddr, flags: &str) -> String {
     let me = program();
-    let to = match address.port() {
-        9092 if address.ip() == Ipv4Addr::LOCALHOST => String::new(),
-        _ => format!(" -b {address}"),
-    };
+    let to = format!("{flags} -b {address}");
     format!(
         "try:\n  \
          {me} topic create clicks --partitions 3{to}\n  \
@@ -75,4 +73,13 @@ pub fn print_banner(address: SocketAddr, data: &std::path::Path, rest: &str) {
     writer::write_banner(&format!(
         "seedlog is ready on {address}, data in {dir}\n{rest}"
     ));
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_example_names_even_the_default_address() {
+        let text = super::examples(([127, 0, 0, 1], 9092).into(), "");
+        assert_eq!(text.matches(" -b 127.0.0.1:9092").count(), 3, "{text}");
+    }
 }
