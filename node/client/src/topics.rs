@@ -184,7 +184,7 @@ pub fn alter_configs(
         resource_name: topic.unwrap_or_default().into(),
         configs: configs.to_vec(),
     });
-    alter_resources(client, resources.collect())
+    alter_resources(client, resources.collect(), false)
 }
 
 /// Changes the configs of one node or group.
@@ -194,18 +194,35 @@ pub fn alter_resource(
     name: &str,
     configs: Vec<ConfigChange>,
 ) -> Result<(), ClientError> {
-    let resource = ConfigChanges {
+    alter_resources(client, changes_of(resource_type, name, configs), false)
+}
+
+/// Fails as [`alter_resource`] would, but changes nothing.
+pub fn validate_resource(
+    client: &mut Client,
+    resource_type: i8,
+    name: &str,
+    configs: Vec<ConfigChange>,
+) -> Result<(), ClientError> {
+    alter_resources(client, changes_of(resource_type, name, configs), true)
+}
+
+fn changes_of(resource_type: i8, name: &str, configs: Vec<ConfigChange>) -> Vec<ConfigChanges> {
+    vec![ConfigChanges {
         resource_type,
         resource_name: name.into(),
         configs,
-    };
-    alter_resources(client, vec![resource])
+    }]
 }
 
-fn alter_resources(client: &mut Client, resources: Vec<ConfigChanges>) -> Result<(), ClientError> {
+fn alter_resources(
+    client: &mut Client,
+    resources: Vec<ConfigChanges>,
+    validate_only: bool,
+) -> Result<(), ClientError> {
     let request = IncrementalAlterConfigsRequest {
         resources,
-        validate_only: false,
+        validate_only,
     };
     let results = call!(client, IncrementalAlterConfigs, request).results;
     results.iter().try_for_each(|it| {

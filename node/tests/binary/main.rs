@@ -33,6 +33,7 @@ mod recover;
 mod refusals;
 mod repair;
 mod security;
+mod slips;
 mod sole_voter;
 mod systemd;
 mod tls;

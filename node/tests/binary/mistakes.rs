@@ -150,6 +150,11 @@ fn commands_take_patterns_filters_and_profiles() {
 }
 
 #[test]
+fn a_slip_is_refused_or_gets_a_warning() {
+    session("slips", piped);
+}
+
+#[test]
 fn one_profile_can_be_set_by_many_processes_at_once() {
     let home = scratch_dir("profiles");
     let set = |port| {

@@ -7,7 +7,7 @@ use std::thread;
 
 use bytes::Buf;
 use seedlog_core::api::table::ApiRequest;
-use seedlog_core::api::{FetchRequest, MetadataRequest, OffsetCommitRequest};
+use seedlog_core::api::{DeleteGroupsRequest, FetchRequest, MetadataRequest, OffsetCommitRequest};
 
 use crate::process::Broker;
 
@@ -88,6 +88,25 @@ pub fn watched(broker: &Broker) -> (String, Receiver<(i16, i16)>) {
         }
     });
     (address, requests)
+}
+
+/// A proxy that replaces the result of a connection's first DeleteGroups with REQUEST_TIMED_OUT.
+pub fn first_group_deletion_times_out(broker: &Broker) -> String {
+    let (broker, key) = (broker.address.clone(), DeleteGroupsRequest::API.key);
+    serving(move |mut client| {
+        // In version 1 the response ends with the error code.
+        let (mut server, mut is_first) = (greet(&client, &broker, &[(key, 1)])?, true);
+        loop {
+            let request = frame(&client)?;
+            server.write_all(&request)?;
+            let mut response = frame(&server)?;
+            if (&request[4..]).get_i16() == key && std::mem::take(&mut is_first) {
+                response.truncate(response.len() - 2);
+                response.extend(7_i16.to_be_bytes());
+            }
+            client.write_all(&response)?;
+        }
+    })
 }
 
 /// A proxy that forwards ApiVersions, and closes the connection at the next request.

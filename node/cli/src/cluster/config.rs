@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use seedlog_base::config::suggest::closest;
 use seedlog_base::config::units::name_and_value;
+use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::cluster;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
@@ -11,6 +12,7 @@ use seedlog_client::topics::{
 use seedlog_core::api::*;
 use serde_json::json;
 
+use super::model::cluster_config;
 use crate::error::CommandError;
 use crate::output::{print_json, print_rows, Output};
 
@@ -60,12 +62,46 @@ pub fn deletions(names: &[String]) -> Vec<ConfigChange> {
     names.iter().map(deletion).collect()
 }
 
+/// Refuses a name that is not among the `configs` of `owner`. A broker reports the deletion of any name as done.
+pub fn check_names(
+    owner: &str,
+    configs: &[DescribedConfig],
+    names: &[String],
+) -> Result<(), CommandError> {
+    let mut unknown = names
+        .iter()
+        .filter(|name| configs.iter().all(|it| it.name != **name));
+    let Some(unknown) = unknown.next() else {
+        return Ok(());
+    };
+    let close = closest(unknown, configs.iter().map(|it| &it.name));
+    let advice = close.map_or(String::new(), |it| format!("; did you mean {it}?"));
+    Err(CommandError::failed(format!(
+        "{owner} has no config {unknown}{advice}"
+    )))
+}
+
+/// Brokers list some configs only while they are set, so a mistyped name cannot be told from one that is not set.
+fn warn_of_unset(client: &mut Client, names: &[String]) -> Result<(), CommandError> {
+    for name in names {
+        if cluster_config(client, name)?.is_none() {
+            report_error(&format!("warning: {name} is not set for the cluster; `seedlog cluster config get` shows what is"));
+        }
+    }
+    Ok(())
+}
+
 /// Runs a `cluster config` subcommand.
 pub fn run(client: &mut Client, command: &Config, output: Output) -> Result<(), CommandError> {
     let (verb, changes, node) = match command {
         Config::Get { names, node } => return get(client, names, *node, output),
         Config::Set { changes, node } => ("set", changes.clone(), node),
-        Config::Reset { names, node } => ("reset", deletions(names), node),
+        Config::Reset { names, node } => {
+            if node.is_none() {
+                warn_of_unset(client, names)?;
+            }
+            ("reset", deletions(names), node)
+        }
     };
     match node {
         Some(node) => alter_resource(client, RESOURCE_BROKER, &node.to_string(), changes.clone())?,
@@ -95,17 +131,7 @@ fn get(
         client.call_at(node, &request)?,
         &format!("broker {}", node.0),
     )?;
-    if let Some(unknown) = names
-        .iter()
-        .find(|name| configs.iter().all(|it| it.name != **name))
-    {
-        let close = closest(unknown, configs.iter().map(|it| &it.name));
-        let advice = close.map_or(String::new(), |it| format!("; did you mean {it}?"));
-        return Err(CommandError::failed(format!(
-            "broker {} has no config {unknown}{advice}",
-            node.0
-        )));
-    }
+    check_names(&format!("broker {}", node.0), &configs, names)?;
     configs.retain(|it| names.is_empty() || names.contains(&it.name));
     print_configs(configs, output)
 }

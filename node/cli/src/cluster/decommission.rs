@@ -8,15 +8,15 @@ use clap::Args;
 use seedlog_client::cluster::{self, address_of, Partitions};
 use seedlog_client::error::{with_retries, ClientError};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{alter_configs, alter_resource, set_config};
+use seedlog_client::topics::{alter_configs, alter_resource, set_config, validate_resource};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::{DECOMMISSIONING, REBALANCE_RATE};
 use serde_json::json;
 
-use super::model;
+use super::model::{self, rate};
 use super::obstacles::{awaited_broker, of_drain, Obstacles};
-use super::rebalance::{delete, rate};
+use super::rebalance::delete;
 use crate::confirmation::confirm;
 use crate::error::CommandError;
 use crate::output::{bar_of, ids, Output};
@@ -68,15 +68,13 @@ pub fn decommission(
         let question = format!("Node {id} loses its replicas, and its data directory can never join again. Type its id to go on: ");
         confirm(&question, &id.to_string())?;
     }
+    let mark = vec![set_config(DECOMMISSIONING, true)];
     if let Some(rate) = options.throttle {
+        // The cluster keeps the rate, so it must not be set for a node that may not go.
+        validate_resource(client, RESOURCE_BROKER, &id.to_string(), mark.clone())?;
         alter_configs(client, &[None], &[set_config(REBALANCE_RATE, rate)])?;
     }
-    alter_resource(
-        client,
-        RESOURCE_BROKER,
-        &node.0.to_string(),
-        vec![set_config(DECOMMISSIONING, true)],
-    )?;
+    alter_resource(client, RESOURCE_BROKER, &node.0.to_string(), mark)?;
     say(&format!(
         "node {id} is being decommissioned; the controller goes on if this command ends"
     ))?;

@@ -14,7 +14,7 @@ mod status;
 mod why;
 
 use clap::{Args, Subcommand};
-use seedlog_client::cluster::{self, Selector, TIMEOUT_MS};
+use seedlog_client::cluster::{Selector, TIMEOUT_MS};
 use seedlog_client::error::{check_code, ClientError};
 use seedlog_client::routing::Client;
 use seedlog_core::api::*;
@@ -25,6 +25,7 @@ use serde_json::json;
 use crate::error::CommandError;
 use crate::output::OutputFlags;
 use crate::target::Target;
+use model::member;
 
 #[derive(Args, Debug)]
 pub struct Cluster {
@@ -190,18 +191,4 @@ fn change(client: &mut Client, request: &Request, what: &str) -> Result<(), Clie
         other => return Err(ClientError::unexpected(&other)),
     };
     check_code(error, what, why.as_deref())
-}
-
-fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, CommandError> {
-    let quorum = cluster::quorum(client)?;
-    let found = quorum
-        .voters
-        .into_iter()
-        .chain(quorum.observers)
-        .find(|it| it.node.0 == id);
-    found.ok_or_else(|| {
-        CommandError::failed(format!(
-            "node {id} is unknown to the controller; list the nodes with `seedlog cluster members`"
-        ))
-    })
 }

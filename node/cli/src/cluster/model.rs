@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytesize::ByteSize;
 use seedlog_client::call;
 use seedlog_client::cluster::{self, Disk, Partitions, TopicPartition};
 use seedlog_client::error::{with_retries, ClientError};
@@ -10,6 +11,8 @@ use seedlog_core::api::*;
 use seedlog_core::balance::{Broker, BrokerState, Partition, Planner};
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::DECOMMISSIONING_BROKERS;
+
+use crate::error::CommandError;
 
 /// Asks a broker for the sizes of its replicas.
 pub fn disk(client: &mut Client, node: NodeId) -> Result<Disk, ClientError> {
@@ -101,4 +104,26 @@ impl Model {
             partitions,
         })
     }
+}
+
+/// Parses the value of a `--throttle`.
+pub fn rate(text: &str) -> Result<u64, String> {
+    let rate = text.parse().ok().map(|ByteSize(it)| it);
+    rate.filter(|it| *it > 0)
+        .ok_or("expected bytes per second above 0, such as 50MiB".into())
+}
+
+/// A voter or an observer that must exist.
+pub fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, CommandError> {
+    let quorum = cluster::quorum(client)?;
+    let found = quorum
+        .voters
+        .into_iter()
+        .chain(quorum.observers)
+        .find(|it| it.node.0 == id);
+    found.ok_or_else(|| {
+        CommandError::failed(format!(
+            "node {id} is unknown to the controller; list the nodes with `seedlog cluster members`"
+        ))
+    })
 }

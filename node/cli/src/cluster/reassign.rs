@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytesize::ByteSize;
 use clap::{ArgGroup, Args};
+use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::{self, Partitions, Selector, TopicPartition, CHUNK_SIZE};
 use seedlog_client::error::{check_code, with_retries, ClientError};
 use seedlog_client::reassign::{request_elections, request_moves, Moves};
@@ -18,7 +18,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::ThrottleKeys;
 use serde_json::json;
 
-use super::model::{self, Model};
+use super::model::{self, rate, Model};
 use crate::error::CommandError;
 use crate::output::{ids, print_json, print_line, Output};
 
@@ -50,8 +50,8 @@ pub struct Reassign {
     cancel: bool,
     /// Limit the reassignment traffic of each broker, in bytes per second, such as 50MiB. The command waits for
     /// completion and then removes the throttle; run it again if it is interrupted.
-    #[arg(long, value_name = "BYTES")]
-    throttle: Option<ByteSize>,
+    #[arg(long, value_name = "BYTES", value_parser = rate)]
+    throttle: Option<u64>,
     /// Wait until the reassignment is complete.
     #[arg(long)]
     wait: bool,
@@ -68,8 +68,9 @@ pub fn reassign(
     let selected = cluster::select(all.clone(), &options.partitions)?;
     let moves = plan(client, options, &all, &selected)?;
     check_undamaged_replica_remains(client, &selected, &moves)?;
+    warn_of_single_replica(&options.replicas, &selected);
     if let Some(rate) = options.throttle {
-        throttle(client, &selected, Some(rate.as_u64()))?;
+        throttle(client, &selected, Some(rate))?;
     }
     if let Err(refusal) = begin(client, &moves, output) {
         match options.throttle {
@@ -109,6 +110,25 @@ pub fn reassign(
         0 => "no partition had to be changed; all have arrived",
         _ => "all have arrived",
     })
+}
+
+/// `--replicas 3` is easily taken for three replicas.
+fn warn_of_single_replica(replicas: &[i32], selected: &Partitions) {
+    if let ([node], true) = (replicas, selected.values().any(|it| it.replicas.len() > 1)) {
+        report_error(&format!(
+            "warning: --replicas {node} leaves a single replica, on broker {node}; --replication-factor sets their number"
+        ));
+    }
+}
+
+/// Refuses a mistyped id, because the command would otherwise report a broker as empty that it has not drained.
+fn check_known(client: &mut Client, nodes: &[i32], all: &Partitions) -> Result<(), CommandError> {
+    let brokers = cluster::cluster(client)?.brokers;
+    let holders = all.values().flat_map(|it| it.replicas.iter().copied());
+    let known = BTreeSet::from_iter(brokers.iter().map(|it| it.node).chain(holders));
+    // A node that is only a controller is no broker.
+    let mut others = nodes.iter().filter(|it| !known.contains(&NodeId(**it)));
+    others.try_for_each(|it| model::member(client, *it).map(drop))
 }
 
 /// Returns all partitions, or fails if one that has stopped moving is not at its target.
@@ -176,6 +196,7 @@ fn plan(
             .map(|it| (it, None))
             .collect());
     }
+    check_known(client, &options.without, all)?;
     let brokers = model::brokers(client, &options.without)?;
     let mut model = Model::new(client, brokers, all, &BTreeMap::new())?;
     let partitions = model.partitions.iter().enumerate();

@@ -19,7 +19,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
 use serde_json::{json, Value};
 
-use super::model::{self, Model};
+use super::model::{self, rate, Model};
 use super::obstacles::{awaited_broker, Obstacles};
 use super::reassign;
 use crate::error::CommandError;
@@ -51,13 +51,6 @@ pub struct Rebalance {
 enum Switch {
     On,
     Off,
-}
-
-/// Parses the value of a `--throttle`.
-pub fn rate(text: &str) -> Result<u64, String> {
-    let rate = text.parse().ok().map(|ByteSize(it)| it);
-    rate.filter(|it| *it > 0)
-        .ok_or("expected bytes per second above 0, such as 50MiB".into())
 }
 
 /// The change that deletes a config.

@@ -94,9 +94,19 @@ fn remove(target: &Target, typed: &str, output: Output) -> Result<(), CommandErr
         groups: vec![name.to_string()],
     });
     let subject = format!("group {name}");
-    let deleted = with_retries(|| {
+    let mut attempt = || {
         let groups = response!(DeleteGroups, client.call(&request)?).groups;
         (groups.iter()).try_for_each(|it| check_code(it.error, &subject, None))
+    };
+    let mut may_be_deleted = false;
+    let deleted = with_retries(|| match attempt() {
+        Err(error) if may_be_deleted && error.code() == ErrorCode::GroupIdNotFound => Ok(()),
+        Err(error) => {
+            // The coordinator may have applied an attempt whose response is lost.
+            may_be_deleted |= error.is_unreachable() || error.code() == ErrorCode::RequestTimedOut;
+            Err(error)
+        }
+        Ok(()) => Ok(()),
     });
     deleted.map_err(|error| match error.code() {
         ErrorCode::GroupIdNotFound => describe::not_found(name),

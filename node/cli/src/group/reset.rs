@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgGroup, Args};
 use seedlog_base::logging::escape;
+use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::ClientError;
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
@@ -78,6 +79,10 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
         return Err(CommandError::failed(format!(
             "group {name} has no committed offsets; set some with --topic NAME --to earliest|latest|OFFSET"
         )));
+    }
+    if committed.is_empty() {
+        let name = escape::name(name);
+        report_error(&format!("warning: group {name} has no offsets yet; `seedlog group ls` shows whether its id is mistyped"));
     }
     if options.execute {
         let outcome = if is_share {

@@ -5,6 +5,7 @@ pub mod names;
 mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::IsTerminal;
 
 use bytesize::ByteSize;
 use clap::Subcommand;
@@ -17,6 +18,7 @@ use seedlog_client::topics::{
     topic_configs, EARLIEST, LATEST,
 };
 use seedlog_core::api::*;
+use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use serde_json::{json, Value};
 
 use crate::confirmation::confirm;
@@ -24,6 +26,12 @@ use crate::error::CommandError;
 use crate::output::{counted, ids, json_ids, or_dash, print_json, print_line, print_table, Output};
 use crate::target::Target;
 use alter::Alter;
+
+/// The internal topics, with what their deletion destroys.
+const INTERNAL: [(&str, &str); 2] = [
+    (OFFSETS_TOPIC, "all groups and their offsets"),
+    (TRANSACTIONS_TOPIC, "the state of all transactions"),
+];
 
 #[derive(Debug, Subcommand)]
 pub enum Topic {
@@ -69,7 +77,7 @@ pub enum Topic {
     /// Delete a topic's records before a position. This is a dry run unless --execute is given.
     #[command(alias = "trim-prefix")]
     Trim(trim::Trim),
-    /// Delete topics. Asks first if a pattern chooses them.
+    /// Delete topics. Asks first if a pattern chooses them, and on a terminal also for an internal topic.
     #[command(visible_alias = "delete")]
     Rm {
         /// Topic names, or patterns such as 'logs-*'.
@@ -205,6 +213,14 @@ fn remove(
             all.len()
         );
         confirm(&escape::lines(&question), &all.len().to_string())?;
+    }
+    for (name, loss) in INTERNAL {
+        if !is_confirmed && std::io::stdin().is_terminal() && all.iter().any(|it| it == name) {
+            confirm(
+                &format!("{name} holds {loss}. Type its name to delete it: "),
+                name,
+            )?;
+        }
     }
     names::for_each(&all, |name| {
         let response = client.call(&delete_topic_request(name, 30_000))?;
