@@ -59,8 +59,8 @@ ACTIONS = [
            CLUSTER, f"user {MARKUP}", "set the SCRAM-SHA-256 password of"),
     Action("delete-user", "access", {}, "Delete user leaver", confirm("leaver"),
            CLUSTER, "-user leaver", "password of leaver"),
-    Action("add-acl", "access", {}, "Add ACLs", {"User, or": "ann", "Name": "inbox", "Write": " "},
-           CLUSTER, "acl User:ann WRITE inbox", "create ACL ALLOW User:ann"),
+    Action("add-acl", "access", {}, "Add ACLs", {"User, or": "auditor", "Name": "inbox", "Write": " "},
+           CLUSTER, "acl User:auditor WRITE inbox", "create ACL ALLOW User:auditor"),
     Action("delete-acl", "access", {}, "Delete the ACL of User:leaver on work", confirm("User:leaver"),
            CLUSTER, "-acl User:leaver READ work", "delete the ACLs that match ALLOW User:leaver"),
     Action("add-quota", "access", {}, "Add a quota", {"User, or": "ann", "Bytes a second": "1MiB"},
@@ -195,11 +195,40 @@ def done(browser: Browser, shop: Shop, admin: Admin) -> None:
     held(f"each of {len(ACTIONS)} actions works by keyboard, is seen by Kafka's admin client, and is in the audit log")
 
 
+def warned(viewer: Viewer, admin: Admin) -> None:
+    viewer.open("access")
+    fields = {"Permission": "D", "User, or": "analist", "Resource": "G", "Name": "team-*", "Read": " \n"}
+    dialog = fill(viewer, "Add ACLs", fields)
+    expect(dialog.locator(".notice.warn")).to_contain_text(["'analist': no user of this name", "'team-*': '*' is a"])
+    expect(dialog.get_by_role("button", name="Close")).to_be_focused()
+    viewer.check("dialog-warnings")
+    viewer.page.keyboard.press("Enter")
+    expect(dialog).to_have_count(0)
+    wait_until("the ACL", lambda: admin.sees("acl User:analist READ team-*"))
+    held("an ACL that may never match gets the warnings of `acl add`")
+
+
+def last_superuser(viewer: Viewer, shop: Shop) -> None:
+    dialog = fill(viewer, "Delete user admin", confirm("admin\n"))
+    expect(dialog.locator(".notice.bad")).to_contain_text("is the last superuser with a password")
+    assert "admin\t" in shop.cluster.seedlog("user", "ls")
+    viewer.check("dialog-last-superuser")
+    reach(viewer, dialog.get_by_label("Force the deletion"))
+    viewer.page.keyboard.type(" \n")
+    wait_until("the user is gone", lambda: "admin\t" not in shop.cluster.seedlog("user", "ls"))
+    shop.cluster.seedlog("user", "set", "admin", "--password-file", str(shop.cluster.folder / "password"))
+    held("the last superuser with a password is deleted only by force")
+
+
 def run(browser: Browser, shop: Shop, class_path: str) -> None:
     prepare(shop)
     stuck = open_transaction(shop.cluster.addresses, "stuck", "scratch", [0], 600_000)
     with admin_client(class_path, shop) as admin:
         refused(browser, shop, admin)
         done(browser, shop, admin)
+        viewer = logged_in(browser, shop, "admin")
+        warned(viewer, admin)
+    last_superuser(viewer, shop)
+    viewer.page.close()
     del stuck
     shop.cluster.seedlog("topic", "rm", "new", "work")

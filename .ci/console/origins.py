@@ -2,7 +2,8 @@
 import json
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -20,6 +21,8 @@ CHANGES: list[tuple[str, str, object]] = [
     ("PATCH", "topics/ledger", {"partitions_count": 2}),
     ("DELETE", "topics/ledger", None),
     ("POST", "topics/ledger/configs:alter", {"data": [{"name": "retention.ms", "value": "1"}]}),
+    ("PUT", "topics/ledger/configs/retention.ms", {"value": "1"}),
+    ("DELETE", "topics/ledger/configs/min.insync.replicas", None),
     ("POST", "topics/ledger/records:delete", {"to": "end"}),
     ("POST", "consumer-groups:reset", {"consumer_group_id": "x", "topic_name": "ledger", "to": "end"}),
     ("POST", "consumer-groups:delete", {"consumer_group_id": "x"}),
@@ -45,9 +48,9 @@ class BlankPage(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def site() -> Iterator[str]:
-    """Yields the origin of a server with one blank page."""
-    with ThreadingHTTPServer(("127.0.0.1", free_port()), BlankPage) as server:
+def site(handler: type[BlankPage] = BlankPage) -> Iterator[str]:
+    """Yields the origin of a server, by default with one blank page."""
+    with ThreadingHTTPServer(("127.0.0.1", free_port()), handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}"
         server.shutdown()
@@ -73,6 +76,27 @@ def changes(browser: Browser, api: str, origins: list[str], audit_folder: Path) 
 
     assert ["0 below 0" in it for it in wait_until("an audit line", logged)] == [True], logged()
     held("no page of another origin causes a change, even if the listener lists that origin")
+    page.close()
+
+
+def behind_proxy(browser: Browser, api: str) -> None:
+    """The proxy replaces `Host`, as nginx does by default."""
+    class Proxy(BlankPage):
+        def do_POST(self) -> None:
+            headers = {name: value for name, value in self.headers.items() if name != "Host"}
+            with closing(HTTPConnection(api.removeprefix("http://"))) as broker:
+                broker.request("POST", self.path, self.rfile.read(int(headers["Content-Length"])), headers)
+                self.send_response(broker.getresponse().status)
+            self.end_headers()
+
+    page = browser.new_page()
+    cluster = page.request.get(f"{api}/v3/clusters").json()["data"][0]["cluster_id"]
+    body = json.dumps({"topic_name": "x", "validate_only": True})
+    with site(Proxy) as origin:
+        page.goto(origin)
+        options = {"method": "POST", "headers": {"Content-Type": "application/json"}, "body": body}
+        assert page.evaluate(FETCH, [f"/v3/clusters/{cluster}/topics", options]) == 200
+    held("a page behind a proxy that rewrites Host may change the cluster")
     page.close()
 
 

@@ -18,6 +18,7 @@ def main(binary: str, class_path: str, folder: Path) -> None:
         with chromium() as browser:
             origins.run(browser, running.urls[1].console, listed, other)
             origins.changes(browser, running.urls[1].console, [listed, other], folder)
+            origins.behind_proxy(browser, running.urls[1].console)
             users.run(browser, running)
             actions.run(browser, running, class_path)
             logs.run(browser, running.urls[1].console)

@@ -1,7 +1,8 @@
 """Logs in to the console, as a superuser and as a user with one right."""
+import time
 from base64 import urlsafe_b64decode
 
-from harness.process import held
+from harness.process import held, wait_until
 from playwright.sync_api import Browser, expect
 from shop import PASSWORD, Shop
 from viewer import Viewer
@@ -39,6 +40,30 @@ def superuser(viewer: Viewer) -> None:
     held("a login survives a reload by a token that a logout ends; users, ACLs and quotas")
 
 
+def ended_login(viewer: Viewer) -> None:
+    """A token that is revoked behind the tab's back stands for one whose 8 hours are over."""
+    log_in(viewer, "admin", PASSWORD)
+    expect(viewer.figure("You are")).to_have_text("User:admin")
+    login = {"Authorization": f"Console {viewer.page.evaluate('sessionStorage.token')}"}
+    assert viewer.page.request.delete(f"{viewer.url}/ui/api/token", headers=login).status == 204
+    viewer.sees("The login has ended")
+    held("a login ends with its token, also in a tab that was never reloaded")
+
+
+def restored_tab(viewer: Viewer) -> None:
+    """Headless Chromium restores no tab. A later visit in the same tab finds the same storage."""
+    log_in(viewer, "admin", PASSWORD)
+    expect(viewer.figure("You are")).to_have_text("User:admin")
+    viewer.page.goto(f"{viewer.url}/health")
+    assert viewer.page.evaluate("sessionStorage.token")
+    left_at = time.monotonic()
+    wait_until("more time has passed than in a reload", lambda: time.monotonic() > left_at + 1.5)
+    viewer.open("access")
+    viewer.sees("Log in to Seedlog")
+    assert viewer.page.evaluate("sessionStorage.length") == 0
+    held("a tab that gets its storage back asks for a login")
+
+
 def analyst(viewer: Viewer, token: str) -> None:
     viewer.press("Use a token")
     viewer.page.get_by_label("Token").fill(token)
@@ -68,5 +93,7 @@ def analyst(viewer: Viewer, token: str) -> None:
 def run(browser: Browser, shop: Shop) -> None:
     viewer = Viewer(browser, shop.urls[2].login)
     superuser(viewer)
+    ended_login(viewer)
+    restored_tab(viewer)
     analyst(viewer, shop.issuer.token("analyst"))
     viewer.page.close()

@@ -38,9 +38,11 @@ RULES_IN_WORDS = re.compile("|".join([
     "a quota is a whole number",
     "expected the receipt|is given twice|give receipts",
     "a request may (add|create) 10000 partitions",
-    "choose the pattern PREFIXED|the parameter resource_name is missing|host must be an IP address",
+    "topic name .* is illegal|the parameter resource_name is missing|host must be an IP address",
+    "nothing was deleted|no user can be|but the body says otherwise|consumer_group_id is empty",
 ]))
 NUMBERS = ("partition", "partitions", "partition_id", "offset", "partitions_count", "shift", "max_records")
+CONFIG_CHANGES = ("alterTopicConfigs", "setTopicConfig", "resetTopicConfig")
 numbers = count()
 # The paths of the instances that may still exist.
 instances: deque[str] = deque()
@@ -132,8 +134,10 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
     if re.fullmatch(r"[A-Za-z0-9._-]{1,249}", str(path.get("topic", ""))):
         # A tail of another topic would wait for ever.
         path["topic"] = TOPIC if mostly(path) else "absent" if operation == "tail" else path["topic"]
-        if operation in ("growTopic", "deleteTopic", "alterTopicConfigs", "trimTopic") and path["topic"] == TOPIC:
+        if operation in ("growTopic", "deleteTopic", *CONFIG_CHANGES, "trimTopic") and path["topic"] == TOPIC:
             path["topic"] = new_topic(1 if operation == "growTopic" else len(PARTITIONS))
+    if re.fullmatch("[a-z][a-z0-9.]*", str(path.get("name", ""))) and mostly(path):
+        path["name"] = "retention.ms"
     if "partition" in path:
         path["partition"] = existing(path["partition"], "partition")
     # A sequence of the stateful phase uses the instances that it has created itself.
@@ -173,13 +177,15 @@ def after_call(context: HookContext, case: Case, response: Response) -> None:
 
 def filter_failure(context: HookContext, failure: Failure, case: Case, response: Response) -> bool:
     """Returns whether a failure counts."""
-    if isinstance(failure, RejectedPositiveData) and response.status_code == 422:
+    if isinstance(failure, RejectedPositiveData) and response.status_code in (400, 422):
         return not RULES_IN_WORDS.search(response.json()["message"])
     if isinstance(failure, AcceptedNegativeData) and response.status_code == 207:
         # A batch refuses an invalid entry in its list of failures, and not by its status.
         return not response.json()["failures"]
     # DELETE on the ACLs takes a filter, so their list remains. after_call checks that the matching ones are gone.
-    return not (isinstance(failure, UseAfterFree) and operation_id(case) == "listAcls")
+    # DELETE on a config restores its default.
+    remains = operation_id(case) == "listAcls" or operation_id(case).endswith("TopicConfig")
+    return not (isinstance(failure, UseAfterFree) and remains)
 
 
 for hook in (before_call, after_call, filter_failure):

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
+use seedlog_client::access::names::check_quotas;
 use seedlog_client::access::{alter_quotas, entity_json, quota_number, quotas};
 use seedlog_core::api::{
     quota_bits, QuotaChange, QuotaChanges, QuotaEntity, QuotaEntry, ENTITY_CLIENT_ID, ENTITY_IP,
@@ -192,6 +193,7 @@ pub fn run(command: &Quota, target: &Target, output: Output) -> Result<(), Comma
             ("deleted", client, QuotaChanges { entity, ops })
         }
     };
+    check_quotas(&changes).map_err(CommandError::Failed)?;
     alter_quotas(&mut client, changes.clone())?;
     let keys = Vec::from_iter(changes.ops.iter().map(|it| &it.key[..]));
     let text = format!(

@@ -23,7 +23,7 @@ use tokio::time::{sleep_until, timeout, Instant};
 use super::client::Client;
 use super::error::ApiError;
 use super::login::Session;
-use super::memory::{Charge, Pool};
+use super::memory::{Charge, Pool, UserLocks};
 use super::reply::{self, Reply};
 use super::workers;
 use super::{body, json};
@@ -42,6 +42,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// The limits that all requests share.
 pub struct Limits {
     pub pool: Pool,
+    pub large_changes: UserLocks,
     pub fetches: Semaphore,
     /// One permit for each worker thread. A queue for them would hold fetched records and pages outside the pool.
     pub encoders: Arc<Semaphore>,
@@ -54,6 +55,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             pool: Pool::default(),
+            large_changes: UserLocks::default(),
             fetches: Semaphore::new(FETCHES_MAX),
             encoders: Arc::new(Semaphore::new(workers::threads())),
             filters_paused_until: Cell::new(Instant::now()),

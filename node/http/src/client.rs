@@ -40,6 +40,11 @@ pub async fn with_retries<T>(
     }
 }
 
+/// Whether the authorized operations of a response include this one (KIP-430).
+pub fn permits(operations: i32, operation: AclOperation) -> bool {
+    operations & (1 << operation.code()) != 0
+}
+
 #[derive(Clone)]
 pub struct Client {
     pub brokers: Rc<Brokers>,

@@ -22,7 +22,7 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    pub const TOPIC_EXISTS: u16 = 40002;
+    pub const BAD_TOPIC: u16 = 40002;
     pub const NO_TOPIC: u16 = 40401;
     pub const NO_PARTITION: u16 = 40402;
     pub const NO_INSTANCE: u16 = 40403;
@@ -70,7 +70,9 @@ impl ApiError {
             | GroupAuthorizationFailed
             | ClusterAuthorizationFailed
             | TransactionalIdAuthorizationFailed => ApiError::FORBIDDEN,
-            TopicAlreadyExists => ApiError::TOPIC_EXISTS,
+            TopicAlreadyExists | InvalidPartitions | InvalidReplicationFactor => {
+                ApiError::BAD_TOPIC
+            }
             TransactionalIdNotFound | ResourceNotFound => 404,
             MessageTooLarge | RecordListTooLarge => 413,
             OutOfOrderSequenceNumber
@@ -98,8 +100,6 @@ impl ApiError {
             | OffsetMetadataTooLarge
             | InvalidCommitOffsetSize
             | InvalidConfig
-            | InvalidPartitions
-            | InvalidReplicationFactor
             | InvalidReplicaAssignment
             | UnacceptableCredential
             | DuplicateResource

@@ -17,6 +17,13 @@ const ALLOWED_HEADERS: &str =
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
+fn host_name(authority: &Authority) -> String {
+    authority
+        .host()
+        .trim_matches(['[', ']'])
+        .to_ascii_lowercase()
+}
+
 /// Returns the host and port that the client has named.
 ///
 /// A page can make its own name resolve to this broker, and then counts as the same origin. So a listener without a
@@ -33,10 +40,7 @@ pub fn check_host<'a>(
         .filter(|_| !text.contains('@'));
     let authority =
         authority.ok_or_else(|| ApiError::new(400, "the header Host is missing or malformed"))?;
-    let host = authority
-        .host()
-        .trim_matches(['[', ']'])
-        .to_ascii_lowercase();
+    let host = host_name(&authority);
     let own = [
         &listener.listen.host[..],
         &listener.advertised().host,
@@ -56,6 +60,24 @@ pub fn check_host<'a>(
     }
 }
 
+/// Whether a browser has sent the request to a name that a foreign page could have pointed at this broker.
+///
+/// This guards the metrics port, which has no option `hosts`. Scrapers reach it under any name, and are no browsers.
+pub fn may_be_rebound(own_host: &str, head: &Parts) -> bool {
+    let authority = header(&head.headers, HOST).and_then(|it| it.parse::<Authority>().ok());
+    let host = authority.as_ref().map(host_name).unwrap_or_default();
+    // Public DNS has no name of one label, and none in these domains.
+    let is_private = host
+        .rsplit_once('.')
+        .is_none_or(|(_, domain)| ["localhost", "local", "internal", "svc"].contains(&domain));
+    let is_known =
+        is_private || host.parse::<IpAddr>().is_ok() || host.eq_ignore_ascii_case(own_host);
+    // Some browsers let a page replace `User-Agent`. Node's fetch() sends a language too, but always with a mode.
+    let has_language =
+        head.headers.contains_key(ACCEPT_LANGUAGE) && !head.headers.contains_key("sec-fetch-mode");
+    !is_known && (is_browser(head) || has_language)
+}
+
 /// The request's `Origin`, if the listener lists it.
 pub fn listed_origin(options: &HttpOptions, head: &Parts) -> Option<HeaderValue> {
     let origin = head.headers.get(ORIGIN)?;
@@ -63,26 +85,44 @@ pub fn listed_origin(options: &HttpOptions, head: &Parts) -> Option<HeaderValue>
     is_listed.then(|| origin.clone())
 }
 
+/// Whether `origin` has the address that the option `advertise` gives. A browser leaves out a default port.
+fn is_advertised(listener: &Listener, origin: &str) -> bool {
+    let (scheme, authority) = origin.split_once("://").unwrap_or_default();
+    let default_port = if scheme == "https" { 443 } else { 80 };
+    listener.advertise.as_ref().is_some_and(|it| {
+        let with_port = format!("{authority}:{default_port}");
+        [authority, &with_port].contains(&&it.to_string().to_ascii_lowercase()[..])
+    })
+}
+
 /// Whether no page on another origin has caused the request. `host` is from [`check_host`].
-fn is_same_origin(host: &str, head: &Parts) -> bool {
-    let is_own = match header(&head.headers, ORIGIN) {
+///
+/// A proxy may rewrite `Host`. No page can set `Sec-Fetch-Site`, but a browser sends it only to HTTPS and to loopback.
+fn is_same_origin(listener: &Listener, host: &str, head: &Parts) -> bool {
+    let is_own = header(&head.headers, ORIGIN).is_none_or(|origin| {
         // A load balancer may end TLS, so the scheme does not count.
-        Some(origin) => origin
-            .split_once("://")
-            .is_some_and(|it| it.1.eq_ignore_ascii_case(host)),
-        None => true,
-    };
+        let authority = origin.split_once("://").map(|it| it.1);
+        authority.is_some_and(|it| it.eq_ignore_ascii_case(host)) || is_advertised(listener, origin)
+    });
     let is_link = head.method == Method::GET && ["/", "/ui", "/ui/"].contains(&head.uri.path());
-    let site = header(&head.headers, "sec-fetch-site");
-    is_own && (is_link || matches!(site, None | Some("same-origin" | "none")))
+    match header(&head.headers, "sec-fetch-site") {
+        Some("same-origin") => true,
+        None | Some("none") => is_own,
+        Some(_) => is_own && is_link,
+    }
 }
 
 /// Refuses an admin request on a listener without the option `admin`, and from any other site, even a listed one.
-pub fn check_admin(options: &HttpOptions, host: &str, head: &Parts) -> Result<(), ApiError> {
+pub fn check_admin(
+    listener: &Listener,
+    options: &HttpOptions,
+    host: &str,
+    head: &Parts,
+) -> Result<(), ApiError> {
     let why = if !options.has_admin {
         "this route changes the cluster, so its listener needs the option admin"
-    } else if !is_same_origin(host, head) {
-        "no page of another origin may change the cluster"
+    } else if !is_same_origin(listener, host, head) {
+        "no page of another origin may change the cluster; behind a proxy, give its address in the listener's option advertise"
     } else {
         return Ok(());
     };
@@ -91,7 +131,7 @@ pub fn check_admin(options: &HttpOptions, host: &str, head: &Parts) -> Result<()
 
 /// Refuses a request that a page on another origin has caused.
 pub fn check_origin(listener: &Listener, host: &str, head: &Parts) -> Result<(), ApiError> {
-    if is_same_origin(host, head) {
+    if is_same_origin(listener, host, head) {
         Ok(())
     } else {
         Err(ApiError::new(

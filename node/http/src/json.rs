@@ -1,6 +1,7 @@
 //! Reads JSON from clients within bounds, and copies JSON values without changing their numbers.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -118,6 +119,32 @@ impl<'a, T: Deserialize<'a>, const MAX: usize> Visitor<'a> for List<T, MAX> {
 impl<'a, T: Deserialize<'a>, const MAX: usize> Deserialize<'a> for List<T, MAX> {
     fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
         from.deserialize_seq(List::default())
+    }
+}
+
+/// An object with keys that the client chooses. serde would take the last value of a repeated key.
+pub struct Map<K, V>(pub BTreeMap<K, V>);
+
+impl<'a, K: Deserialize<'a> + Ord, V: Deserialize<'a>> Visitor<'a> for Map<K, V> {
+    type Value = Self;
+
+    fn expecting(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        out.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(mut self, mut entries: A) -> Result<Self, A::Error> {
+        while let Some((key, value)) = entries.next_entry()? {
+            if self.0.insert(key, value).is_some() {
+                return Err(A::Error::custom("a key is given twice"));
+            }
+        }
+        Ok(self)
+    }
+}
+
+impl<'a, K: Deserialize<'a> + Ord, V: Deserialize<'a>> Deserialize<'a> for Map<K, V> {
+    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_map(Map(BTreeMap::new()))
     }
 }
 

@@ -213,6 +213,11 @@ impl Session {
         })
     }
 
+    /// The mechanism of the login. A certificate has none.
+    pub fn mechanism(&self) -> Option<Mechanism> {
+        self.sasl.as_ref().map(|(mechanism, _)| *mechanism)
+    }
+
     /// Who the client is. It fails once the password has changed or the token has expired.
     pub async fn identity(&self) -> Result<Identity, ApiError> {
         let is_valid = |id| self.logins.tokens.borrow().is_valid(Instant::now(), id);

@@ -1,9 +1,12 @@
 //! The pool that bounds the memory of request bodies and of unsent responses.
 
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use seedlog_core::principal::Principal;
+use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
 use super::error::ApiError;
 
@@ -38,6 +41,23 @@ impl Charge {
             bytes,
             _charge: self,
         })
+    }
+}
+
+/// One lock for each user, so that a user's requests take their share of the pool one at a time.
+#[derive(Default)]
+pub struct UserLocks(RefCell<BTreeMap<Principal, Weak<Mutex<()>>>>);
+
+impl UserLocks {
+    pub async fn lock(&self, user: &Principal) -> OwnedMutexGuard<()> {
+        let lock = {
+            let mut all = self.0.borrow_mut();
+            all.retain(|_, it| it.strong_count() > 0);
+            let lock = all.get(user).and_then(Weak::upgrade).unwrap_or_default();
+            all.insert(user.clone(), Arc::downgrade(&lock));
+            lock
+        };
+        lock.lock_owned().await
     }
 }
 

@@ -24,6 +24,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore};
 use tracing::Level;
 
+use crate::guard::may_be_rebound;
+
 /// The maximum number of open connections. Further ones wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 16;
 /// The maximum number of descriptors for the connections, the runtime and the listener.
@@ -149,20 +151,25 @@ fn verdict(checks: &[Check], verbose: bool) -> Response<String> {
 
 impl HttpServer {
     async fn respond(&self, request: Request<Incoming>) -> Response<String> {
-        if ![Method::GET, Method::HEAD].contains(request.method()) {
+        let (head, _) = request.into_parts();
+        if ![Method::GET, Method::HEAD].contains(&head.method) {
             return text(
                 StatusCode::METHOD_NOT_ALLOWED,
                 "only GET and HEAD are supported\n",
             );
         }
-        let query = request.uri().query().unwrap_or_default();
+        let query = head.uri.query().unwrap_or_default();
         let verbose = query.split(['&', '=']).any(|word| word == "verbose");
-        match request.uri().path() {
+        match head.uri.path() {
             "/livez" => text(StatusCode::OK, "ok\n"),
             "/readyz" => verdict(&self.readiness(), verbose),
             "/readyz/in-sync" => verdict(
                 &[&self.readiness()[..], &[self.in_sync()]].concat(),
                 verbose,
+            ),
+            "/metrics" if may_be_rebound(&self.handle.status.advertised.0, &head) => text(
+                StatusCode::MISDIRECTED_REQUEST,
+                "a browser gets the metrics only at an IP address or at the broker's advertised name\n",
             ),
             "/metrics" => self.scrape(query).await,
             _ => text(

@@ -219,7 +219,7 @@ impl Router {
             return Ok(no_route(route.methods()));
         }
         if matches!(route, Route::Admin { .. }) && !head.method.is_safe() {
-            guard::check_admin(options, host, &head)?;
+            guard::check_admin(listener, options, host, &head)?;
         }
         if let Some(reply) = self.serve_without_login(route, options, &head)? {
             return Ok(reply);

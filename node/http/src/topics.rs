@@ -38,7 +38,20 @@ pub fn clusters(call: &Call, only: Option<&str>) -> Result<Reply, ApiError> {
     let (url, id) = (format!("{}/v3/clusters", call.base_url), cluster_id(call));
     let metadata =
         json!({"self": format!("{url}/{id}"), "resource_name": format!("crn:///kafka={id}")});
-    let cluster = json!({"kind": "KafkaCluster", "metadata": metadata, "cluster_id": id});
+    let mut cluster = json!({"kind": "KafkaCluster", "metadata": metadata, "cluster_id": id});
+    for (name, path) in [
+        ("acls", "acls"),
+        ("brokers", "brokers"),
+        ("broker_configs", "broker-configs"),
+        ("consumer_groups", "consumer-groups"),
+        ("topics", "topics"),
+        (
+            "partition_reassignments",
+            "topics/-/partitions/-/reassignment",
+        ),
+    ] {
+        cluster[name] = json!({"related": format!("{url}/{id}/{path}")});
+    }
     match only {
         Some(id) => check_cluster(call, id).and_then(|()| call.json(&cluster)),
         None => call.json(&json!({"kind": "KafkaClusterList", "metadata": {"self": url, "next": null}, "data": [cluster]})),

@@ -1,13 +1,16 @@
 //! `seedlog acl mode`, `enforce` and `super-users`: show and change the authorizer's configs.
 
 use seedlog_base::logging::escape;
+use seedlog_client::access::lockout::{check_super_users, Login};
+use seedlog_client::access::names::{principal_warning, Advice};
 use seedlog_client::access::{acls, acls_json, authorizer, users, Authorizer};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{alter_configs, set_config};
+use seedlog_core::api::DescribedUser;
 use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, SUPER_USERS};
 use serde_json::json;
 
-use super::flags::principal;
+use super::flags::{principal, warn, ADVICE};
 use super::rows::print_acls;
 use crate::error::CommandError;
 use crate::output::{print_json, print_line, Output};
@@ -61,15 +64,41 @@ fn print_names(names: &[String]) -> Result<(), CommandError> {
         .try_for_each(|it| print_line(&escape::line(it)))
 }
 
+/// Warns of new superusers that are probably mistyped, and refuses a list that may lock everybody out.
+fn check_replacement(
+    client: &Client,
+    before: &Authorizer,
+    after: &[String],
+    users: &[DescribedUser],
+    force: bool,
+) -> Result<(), CommandError> {
+    let advice = Advice {
+        for_a_comma: "a comma does not separate names, so give each as an argument of its own",
+        ..ADVICE
+    };
+    let added = after.iter().filter(|it| !before.super_users.contains(it));
+    warn(added.filter_map(|it| principal_warning(it, users, advice)));
+    // The broker refuses an empty list, and a first `enforce` by anybody but one of the new superusers.
+    if force || after.is_empty() || before.mode != AuthorizerMode::Enforce.name() {
+        return Ok(());
+    }
+    check_super_users(&before.super_users, after, users, Login::of(client)).map_err(|why| {
+        CommandError::failed(format!("{why}; keep your own user in the list, or add --force if one of them has a certificate or a token"))
+    })
+}
+
 /// Replaces the superusers if a list is given, and prints them.
 pub fn super_users(
     client: &mut Client,
     wanted: Option<&[String]>,
+    force: bool,
     output: Output,
 ) -> Result<(), CommandError> {
-    let before = current(client)?.super_users;
-    let names = wanted.unwrap_or(&before);
+    let before = current(client)?;
+    let names = wanted.unwrap_or(&before.super_users);
     if wanted.is_some() {
+        let users = users(client, None)?;
+        check_replacement(client, &before, names, &users, force)?;
         alter_configs(client, &[None], &[set_config(SUPER_USERS, names.join(";"))])?;
     }
     match output {
@@ -83,6 +112,7 @@ pub fn enforce(
     client: &mut Client,
     named: &[String],
     execute: bool,
+    force: bool,
     output: Output,
 ) -> Result<(), CommandError> {
     let before = current(client)?;
@@ -97,6 +127,9 @@ pub fn enforce(
         return Err(CommandError::failed(
             "the cluster has no superuser; name one with --super-user NAME",
         ));
+    }
+    if !named.is_empty() {
+        check_replacement(client, &before, after, &users, force || !execute)?;
     }
     if output != Output::Json {
         print_line("Until ACLs are enforced, any client can add users, superusers and ACLs. Check each of these.\n\nUsers:")?;

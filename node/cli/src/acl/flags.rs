@@ -1,8 +1,23 @@
 //! The flags that describe ACLs, and the ACLs or filters that they stand for.
 
 use clap::Args;
+use seedlog_base::logging::writer::report_error;
+use seedlog_client::access::names::Advice;
 use seedlog_core::api::AclOperation::{Create, Describe, Read, Write};
 use seedlog_core::api::*;
+
+pub const ADVICE: Advice = Advice {
+    for_a_comma: "a comma does not separate names, so repeat the flag for each",
+    for_a_star: "'*' is a wildcard only by itself and without --prefixed, so give the start of the names with --prefixed",
+    for_an_unknown_user: "no user of this name has a password; `seedlog user ls` lists those",
+};
+
+/// Prints warnings about the names in flags.
+pub fn warn(warnings: impl IntoIterator<Item = String>) {
+    for it in warnings {
+        report_error(&format!("warning: {it}"));
+    }
+}
 
 #[derive(Args, Debug)]
 pub struct AclFlags {

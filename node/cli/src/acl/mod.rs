@@ -2,12 +2,13 @@
 
 mod authorizer;
 mod flags;
-mod names;
 mod rows;
 
+use std::collections::BTreeSet;
+
 use clap::{Args, Subcommand};
-use seedlog_base::logging::writer::report_error;
-use seedlog_client::access::{acls, acls_json, create_acls, delete_acls, users};
+use seedlog_client::access::names::{acl_warnings, check_acls};
+use seedlog_client::access::{self, acls, acls_json, create_acls, delete_acls, users};
 use seedlog_client::error::ClientError;
 use seedlog_core::api::{AclBinding, AclFilter, AclPatternType, ACL_MATCH};
 use seedlog_core::image::AuthorizerMode;
@@ -16,7 +17,7 @@ use serde_json::json;
 use crate::error::CommandError;
 use crate::output::{print_json, print_line, Output};
 use crate::target::Target;
-use flags::{principal, AclFlags};
+use flags::{principal, warn, AclFlags, ADVICE};
 use rows::print_acls;
 
 #[derive(Debug, Subcommand)]
@@ -43,6 +44,9 @@ pub enum Acl {
         /// Make the change.
         #[arg(long)]
         execute: bool,
+        /// Replace the superusers even if none of the new ones has a password.
+        #[arg(long)]
+        force: bool,
     },
     /// Show or replace the superusers, who have every right.
     SuperUsers {
@@ -52,6 +56,9 @@ pub enum Acl {
         /// Remove all superusers.
         #[arg(long, conflicts_with = "names")]
         clear: bool,
+        /// Replace the superusers even if none of the new ones has a password.
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -75,23 +82,7 @@ impl Filter {
 /// Runs an `acl` subcommand.
 pub fn run(command: &Acl, target: &Target, output: Output) -> Result<(), CommandError> {
     match command {
-        Acl::Add(flags) => {
-            let acls = flags.bindings().map_err(CommandError::Flags)?;
-            acls.iter()
-                .try_for_each(names::check)
-                .map_err(CommandError::Failed)?;
-            let client = &mut target.connect()?;
-            let outcomes = create_acls(client, &acls)?;
-            if outcomes.iter().any(Result::is_ok) {
-                let doubts = names::doubts(&acls, &users(client, None).unwrap_or_default());
-                doubts.iter().for_each(|it| report_error(it));
-            }
-            let outcomes = outcomes
-                .into_iter()
-                .zip(acls)
-                .map(|(outcome, acl)| outcome.map(|()| acl));
-            report("added", outcomes.collect(), output)
-        }
+        Acl::Add(flags) => add(flags, target, output),
         Acl::Ls(filter) => {
             let mut filters = filter.filters()?;
             for it in filters
@@ -104,27 +95,64 @@ pub fn run(command: &Acl, target: &Target, output: Output) -> Result<(), Command
             acls.retain(|acl| filters.iter().any(|it| it.matches(acl)));
             print_acls(&acls, output)
         }
-        Acl::Delete(filter) => {
-            let filters = filter.filters()?;
-            if filters.contains(&AclFilter::default()) {
-                return Err(CommandError::Flags("this would delete every ACL; select some with a flag such as --principal or --topic"));
-            }
-            report(
-                "deleted",
-                delete_acls(&mut target.connect()?, filters)?,
-                output,
-            )
-        }
+        Acl::Delete(filter) => delete(filter, target, output),
         Acl::Mode { mode } => authorizer::mode(&mut target.connect()?, *mode, output),
         Acl::Enforce {
             super_user,
             execute,
-        } => authorizer::enforce(&mut target.connect()?, super_user, *execute, output),
-        Acl::SuperUsers { names, clear } => {
+            force,
+        } => authorizer::enforce(&mut target.connect()?, super_user, *execute, *force, output),
+        Acl::SuperUsers {
+            names,
+            clear,
+            force,
+        } => {
             let wanted = (*clear || !names.is_empty()).then_some(&names[..]);
-            authorizer::super_users(&mut target.connect()?, wanted, output)
+            authorizer::super_users(&mut target.connect()?, wanted, *force, output)
         }
     }
+}
+
+fn add(flags: &AclFlags, target: &Target, output: Output) -> Result<(), CommandError> {
+    let acls = flags.bindings().map_err(CommandError::Flags)?;
+    check_acls(&acls, ADVICE).map_err(CommandError::Failed)?;
+    let client = &mut target.connect()?;
+    let outcomes = create_acls(client, &acls)?;
+    if outcomes.iter().any(Result::is_ok) {
+        // The ACLs exist now, so a list that cannot be read only costs its warnings.
+        let users = users(client, None).unwrap_or_default();
+        let authorizer = access::authorizer(client).ok().flatten();
+        let super_users = authorizer.unwrap_or_default().super_users;
+        warn(acl_warnings(&acls, &users, &super_users, ADVICE));
+    }
+    let outcomes = outcomes
+        .into_iter()
+        .zip(acls)
+        .map(|(outcome, acl)| outcome.map(|()| acl));
+    report("added", outcomes.collect(), output)
+}
+
+/// The principals, resources and hosts in these filters.
+fn names_in<'a>(filters: impl Iterator<Item = &'a AclFilter>) -> BTreeSet<&'a String> {
+    let names = filters.flat_map(|it| [&it.principal, &it.resource_name, &it.host]);
+    names.flatten().collect()
+}
+
+fn delete(filter: &Filter, target: &Target, output: Output) -> Result<(), CommandError> {
+    let filters = filter.filters()?;
+    if filters.contains(&AclFilter::default()) {
+        return Err(CommandError::Flags(
+            "this would delete every ACL; select some with a flag such as --principal or --topic",
+        ));
+    }
+    let outcomes = delete_acls(&mut target.connect()?, filters.clone())?;
+    // A mistyped name among right ones would leave its rights in place, although the command succeeds.
+    if !outcomes.is_empty() && outcomes.iter().all(Result::is_ok) {
+        let has_matched = |it: &&AclFilter| outcomes.iter().flatten().any(|acl| it.matches(acl));
+        let idle = &names_in(filters.iter()) - &names_in(filters.iter().filter(has_matched));
+        warn(idle.iter().map(|it| format!("'{it}': no ACL matches")));
+    }
+    report("deleted", outcomes, output)
 }
 
 /// Prints the ACLs that were added or deleted, and then fails with the first refusal.

@@ -5,8 +5,14 @@ pub mod password;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use seedlog_client::access::{alter_credentials, mechanism_name, upsertion, users};
+use seedlog_base::config::bootstrap_user::user_name;
+use seedlog_base::logging::writer::report_error;
+use seedlog_client::access::lockout::{check_deletions, Login};
+use seedlog_client::access::{alter_credentials, authorizer, mechanism_name, upsertion, users};
+use seedlog_client::error::ClientErrorKind;
+use seedlog_client::routing::Client;
 use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::{Mechanism, ScramHash, ITERATIONS};
 use serde_json::{json, Value};
 
@@ -23,13 +29,19 @@ pub enum User {
     Ls,
     /// Delete a user's credentials. The user's ACLs and quotas stay.
     #[command(visible_alias = "rm")]
-    Delete {
-        /// User name.
-        name: String,
-        /// Delete only the credential of SCRAM-SHA-256 or of SCRAM-SHA-512.
-        #[arg(long, value_parser = scram_hash)]
-        mechanism: Option<ScramHash>,
-    },
+    Delete(Delete),
+}
+
+#[derive(Args, Debug)]
+pub struct Delete {
+    /// User name.
+    name: String,
+    /// Delete only the credential of SCRAM-SHA-256 or of SCRAM-SHA-512.
+    #[arg(long, value_parser = scram_hash)]
+    mechanism: Option<ScramHash>,
+    /// Delete even the last password with which a superuser can log in.
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Args, Debug)]
@@ -64,26 +76,66 @@ pub fn run(command: &User, target: &Target, output: Output) -> Result<(), Comman
     match command {
         User::Set(options) => set(options, target, output),
         User::Ls => print_users(&users(&mut target.connect()?, None)?, output),
-        User::Delete { name, mechanism } => {
-            let client = &mut target.connect()?;
-            let codes = match mechanism {
-                Some(hash) => vec![hash.code()],
-                None => (users(client, Some(name))?.iter())
-                    .flat_map(|it| &it.credentials)
-                    .map(|it| it.mechanism)
-                    .collect(),
-            };
-            let deletion = |&mechanism| CredentialDeletion {
-                name: name.clone(),
-                mechanism,
-            };
-            alter_credentials(client, &Vec::from_iter(codes.iter().map(deletion)), &[])?;
-            print_change("deleted", name, codes, output)
-        }
+        User::Delete(options) => delete(options, target, output),
     }
 }
 
+fn check_lockout(
+    client: &mut Client,
+    deletions: &[CredentialDeletion],
+) -> Result<(), CommandError> {
+    let super_users = match authorizer(client) {
+        Ok(Some(it)) => it.super_users,
+        // Kafka has its superusers in a file.
+        Ok(None) => return Ok(()),
+        // This client is no superuser. If it may delete a password, it may also set one again.
+        Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
+            report_error("warning: without DESCRIBE_CONFIGS on the cluster, this command cannot tell whether the user is the last superuser");
+            return Ok(());
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let users = users(client, None)?;
+    check_deletions(deletions, &super_users, &users, Login::of(client)).map_err(|why| {
+        CommandError::failed(format!(
+            "{why}; first give another superuser a password, or add --force"
+        ))
+    })
+}
+
+/// Whether the command has logged in as this user, and the broker now refuses that login.
+fn has_lost_login(name: &str, target: &Target) -> bool {
+    let is_own = target.security().login.is_some_and(|it| it.user == name);
+    is_own && (target.connect()).is_err_and(|it| matches!(it.kind, ClientErrorKind::Login(_)))
+}
+
+fn delete(options: &Delete, target: &Target, output: Output) -> Result<(), CommandError> {
+    let (client, name) = (&mut target.connect()?, &options.name);
+    let codes = match options.mechanism {
+        Some(hash) => vec![hash.code()],
+        None => (users(client, Some(name))?.iter())
+            .flat_map(|it| &it.credentials)
+            .map(|it| it.mechanism)
+            .collect(),
+    };
+    let deletion = |&mechanism| CredentialDeletion {
+        name: name.clone(),
+        mechanism,
+    };
+    let deletions = Vec::from_iter(codes.iter().map(deletion));
+    if !options.force {
+        check_lockout(client, &deletions)?;
+    }
+    match alter_credentials(client, &deletions, &[]) {
+        // The broker closes a deleted user's connections before it responds.
+        Err(error) if error.is_unreachable() && has_lost_login(name, target) => {}
+        outcome => outcome?,
+    }
+    print_change("deleted", name, codes, output)
+}
+
 fn set(options: &Set, target: &Target, output: Output) -> Result<(), CommandError> {
+    user_name(&options.name).map_err(CommandError::Failed)?;
     let password = password::read(options.password_file.as_deref())?;
     let hashes = options
         .mechanism

@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use hyper::StatusCode;
-use seedlog_client::access::{
-    acl_row, acls_in, authorizer_in, authorizer_request, check_principal, check_topic_pattern,
+use seedlog_client::access::names::{
+    acl_warnings, check_acls, check_host, check_principal, Advice,
 };
+use seedlog_client::access::{acl_row, acls_in};
 use seedlog_client::error::check_code;
 use seedlog_client::response;
 use seedlog_core::api::AclOperation::{Alter, Describe, DescribeConfigs};
@@ -15,7 +15,8 @@ use seedlog_core::principal::{Identity, Principal};
 use serde::Deserialize;
 use serde_json::{json, Value};
 
-use super::requests::{self, change, url, ITEMS_MAX};
+use super::requests::{self, authorizer, change, created, url, ITEMS_MAX};
+use super::users;
 use crate::call::Call;
 use crate::error::{needs_on_cluster, ApiError};
 use crate::json::{List, Object};
@@ -32,6 +33,12 @@ const FIELDS: [&str; 7] = [
     "resource_name",
     "host",
 ];
+
+const ADVICE: Advice = Advice {
+    for_a_comma: "a comma does not separate names, so add an ACL for each",
+    for_a_star: "'*' is a wildcard only by itself; for all names that begin alike, choose the pattern PREFIXED, without a '*'",
+    for_an_unknown_user: "no user of this name has a password",
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,20 +58,22 @@ struct Batch {
     data: List<Object<NewAcl>, ITEMS_MAX>,
 }
 
-/// Finds the value of the enum `$type` that has the name `$text`. `$field` names it in an error.
+/// Finds the value of the enum `$type` that has the name `$text`, in any case. `$field` names it in an error.
 macro_rules! named {
     ($type:ident, $field:expr, $text:expr) => {{
         let all = $type::VALUES.iter().copied();
-        all.clone().find(|it| it.name() == $text).ok_or_else(|| {
-            let names = Vec::from_iter(all.map($type::name)).join(", ");
-            ApiError::invalid(format!("{} must be one of {names}", $field))
-        })
+        all.clone()
+            .find(|it| it.name().eq_ignore_ascii_case(&$text))
+            .ok_or_else(|| {
+                let names = Vec::from_iter(all.map($type::name)).join(", ");
+                ApiError::invalid(format!("{} must be one of {names}", $field))
+            })
     }};
 }
 
 impl NewAcl {
     fn into_binding(self) -> Result<AclBinding, ApiError> {
-        let acl = AclBinding {
+        Ok(AclBinding {
             resource_type: named!(AclResourceType, "resource_type", self.resource_type)?.code(),
             pattern_type: named!(AclPatternType, "pattern_type", self.pattern_type)?.code(),
             operation: named!(AclOperation, "operation", self.operation)?.code(),
@@ -72,40 +81,45 @@ impl NewAcl {
             resource_name: self.resource_name,
             principal: self.principal,
             host: self.host,
-        };
-        check_principal(&acl.principal).map_err(ApiError::invalid)?;
-        check_topic_pattern(&acl).map_err(|why| {
-            ApiError::invalid(format!(
-                "{why}; for all names that begin alike, choose the pattern PREFIXED, without a '*'"
-            ))
-        })?;
-        Ok(acl)
+        })
     }
 }
 
-fn acl_json(call: &Call, acl: &AclBinding) -> Value {
-    let fields = Vec::from_iter(FIELDS.into_iter().zip(acl_row(acl)));
+/// The URL of the filter that matches only this ACL.
+fn acl_url(call: &Call, acl: &AclBinding) -> String {
     let query = form_urlencoded::Serializer::new(String::new())
-        .extend_pairs(&fields)
+        .extend_pairs(FIELDS.into_iter().zip(acl_row(acl)))
         .finish();
-    let mut object = Value::from_iter(fields);
+    url(call, &format!("acls?{query}"))
+}
+
+fn acl_json(call: &Call, acl: &AclBinding) -> Value {
+    let mut object = Value::from_iter(FIELDS.into_iter().zip(acl_row(acl)));
     object["kind"] = "KafkaAcl".into();
-    object["metadata"] = json!({"self": url(call, &format!("acls?{query}"))});
+    object["metadata"] = json!({"self": acl_url(call, acl)});
     object["cluster_id"] = cluster_id(call).into();
     object
 }
 
+/// As in Confluent's proxy, an empty parameter counts as absent.
+fn optional(call: &Call, name: &str) -> Result<Option<String>, ApiError> {
+    let value = call.parameter::<String>(name, "text")?;
+    Ok(value.filter(|it| !it.is_empty()))
+}
+
 fn required(call: &Call, name: &str) -> Result<String, ApiError> {
-    let value = call.parameter(name, "text")?;
-    value.ok_or_else(|| ApiError::invalid(format!("the parameter {name} is missing")))
+    optional(call, name)?
+        .ok_or_else(|| ApiError::invalid(format!("the parameter {name} is missing")))
 }
 
 /// The filter in the query. A parameter that is absent matches everything.
 fn filter(call: &Call) -> Result<AclFilter, ApiError> {
-    let text = |name| call.parameter::<String>(name, "text");
+    // A misspelt parameter would widen the filter.
+    call.check_parameters(&FIELDS)?;
+    let text = |name| optional(call, name);
     macro_rules! code {
         ($type:ident, $field:literal) => {
-            match text($field)?.as_deref() {
+            match text($field)?.map(|it| it.to_ascii_uppercase()).as_deref() {
                 None | Some("ANY") => ACL_ANY,
                 Some("MATCH") if $field == "pattern_type" => ACL_MATCH,
                 Some(name) => named!($type, $field, name)?.code(),
@@ -142,38 +156,57 @@ pub async fn list(call: &Call) -> Result<Reply, ApiError> {
     )
 }
 
-async fn create(call: &Call, acls: impl Iterator<Item = NewAcl>) -> Result<Reply, ApiError> {
-    let creations = acls.map(NewAcl::into_binding).collect::<Result<_, _>>()?;
-    let created = change(
-        call,
-        Request::CreateAcls(CreateAclsRequest { creations }),
-        "ACLs",
-    )
-    .await;
-    created.map_err(needs_on_cluster(Alter))?;
-    let mut reply = reply::no_content();
-    *reply.status_mut() = StatusCode::CREATED;
-    Ok(reply)
+/// The response has a body only if there are warnings.
+async fn create(call: &Call, acls: &[AclBinding]) -> Result<Reply, ApiError> {
+    check_acls(acls, ADVICE).map_err(ApiError::invalid)?;
+    let request = Request::CreateAcls(CreateAclsRequest {
+        creations: acls.into(),
+    });
+    let changed = change(call, request, "ACLs").await;
+    changed.map_err(needs_on_cluster(Alter))?;
+    // The ACLs exist now, so a list that cannot be read only costs its warnings.
+    let users = users::describe(call, None).await.unwrap_or_default();
+    let super_users = users::super_users(call).await.unwrap_or_default();
+    let warnings = acl_warnings(acls, &users, &super_users, ADVICE);
+    if warnings.is_empty() {
+        return Ok(reply::no_content());
+    }
+    call.json(&json!({"warnings": warnings}))
 }
 
 pub async fn create_one(call: &mut Call) -> Result<Reply, ApiError> {
-    let acl = call.read_json().await?;
-    create(call, [acl].into_iter()).await
+    let acls = [call.read_json::<NewAcl>().await?.into_binding()?];
+    let reply = create(call, &acls).await?;
+    Ok(created(reply, Some(acl_url(call, &acls[0]))))
 }
 
 pub async fn create_batch(call: &mut Call) -> Result<Reply, ApiError> {
     let Batch { data: List(acls) } = call.read_json().await?;
-    create(call, acls.into_iter().map(|Object(it)| it)).await
+    let acls = acls.into_iter().map(|Object(it)| it.into_binding());
+    let reply = create(call, &acls.collect::<Result<Vec<_>, _>>()?).await?;
+    Ok(created(reply, None))
 }
 
-pub async fn delete(call: &Call) -> Result<Reply, ApiError> {
-    // A misspelt or forgotten parameter would widen the filter.
-    call.check_parameters(&FIELDS)?;
+/// A deletion guesses nothing. An empty parameter may be an unset variable of a script, and would match everything.
+fn deletion_filter(call: &Call) -> Result<AclFilter, ApiError> {
+    let filter = filter(call)?;
+    for name in FIELDS {
+        if call.parameter::<String>(name, "text")?.as_deref() == Some("") {
+            return Err(ApiError::invalid(format!(
+                "the parameter {name} is empty; to match all, leave out a name, a principal or a host, and give ANY for the others"
+            )));
+        }
+    }
     for name in ["resource_type", "pattern_type", "operation", "permission"] {
         required(call, name)?;
     }
+    Ok(filter)
+}
+
+pub async fn delete(call: &Call) -> Result<Reply, ApiError> {
+    let filter = deletion_filter(call)?;
     let request = Request::DeleteAcls(DeleteAclsRequest {
-        filters: vec![filter(call)?],
+        filters: vec![filter.clone()],
     });
     let response = change(call, request, "ACLs")
         .await
@@ -186,6 +219,13 @@ pub async fn delete(call: &Call) -> Result<Reply, ApiError> {
     {
         check_code(it.error, "ACLs", it.error_message.as_deref())?;
         deleted.push(acl_json(call, &it.acl));
+    }
+    // A Kafka client can store an ACL with an impossible principal, so such a filter is refused only now.
+    if deleted.is_empty() {
+        let principal = filter.principal.as_deref().map_or(Ok(()), check_principal);
+        let host = filter.host.as_deref().map_or(Ok(()), check_host);
+        (principal.and(host))
+            .map_err(|why| ApiError::invalid(format!("nothing was deleted: {why}")))?;
     }
     call.json(&json!({"data": deleted}))
 }
@@ -206,6 +246,14 @@ fn identity_in_query(call: &Call) -> Result<Identity, ApiError> {
 
 /// Has the core's authorizer judge the ACLs that the client may list.
 pub async fn check(call: &Call) -> Result<Reply, ApiError> {
+    // A misspelt host would change the verdict.
+    call.check_parameters(&[
+        "principal",
+        "host",
+        "operation",
+        "resource_type",
+        "resource_name",
+    ])?;
     let identity = identity_in_query(call)?;
     let operation = required(call, "operation")?;
     let operation = named!(AclOperation, "operation", operation)?;
@@ -215,11 +263,7 @@ pub async fn check(call: &Call) -> Result<Reply, ApiError> {
         AclResourceType::Cluster => CLUSTER_RESOURCE.into(),
         _ => required(call, "resource_name")?,
     };
-    let response = call
-        .client
-        .call(Request::DescribeConfigs(authorizer_request()))
-        .await?;
-    let authorizer = authorizer_in(response!(DescribeConfigs, response)).map_err(ApiError::from);
+    let authorizer = authorizer(&call.client).await;
     let authorizer = authorizer.map_err(needs_on_cluster(DescribeConfigs))?;
     let verdict = |is_granted: bool, decided_by: &str, acl: Option<&AclBinding>| {
         call.json(&json!({

@@ -14,8 +14,9 @@ use serde::Deserialize;
 use serde_json::{json, Value};
 
 use super::positions::{in_each, plan, Positions, PARTITIONS_MAX};
+use super::requests::add_offset;
 use crate::call::Call;
-use crate::client::Client;
+use crate::client::{permits, Client};
 use crate::error::{check, needs, needs_on_topic, ApiError};
 use crate::json::{List, Object};
 use crate::reply::{self, Reply};
@@ -124,9 +125,8 @@ async fn positions(
     let topics = match (&body.offsets, &body.topic_name, only) {
         (Some(List(offsets)), None, None) => {
             for Object(it) in offsets {
-                let (Integer(index), Integer(offset)) = (it.partition_id, it.offset);
                 let of_topic = all.entry(it.topic_name.clone()).or_default();
-                of_topic.insert(index, Position::Offset(offset as i64));
+                add_offset(of_topic, &it.topic_name, it.partition_id, it.offset)?;
             }
             return Ok(all);
         }
@@ -184,6 +184,18 @@ async fn commit(client: &Client, group: &str, offsets: &Offsets) -> Result<(), A
     })
 }
 
+/// A coordinator that denies one of several topics still resets the others.
+async fn check_reads_all(client: &Client, offsets: &Offsets) -> Result<(), ApiError> {
+    let topics = BTreeSet::from_iter(offsets.keys().map(|it| &it.topic));
+    for name in topics.iter().filter(|_| topics.len() > 1) {
+        if !permits(client.topic_with_operations(name).await?.operations, Read) {
+            let denied = check(ErrorCode::TopicAuthorizationFailed, name);
+            return denied.map_err(needs_on_topic(Read, name));
+        }
+    }
+    Ok(())
+}
+
 pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
     let body: ResetBody = call.read_json().await?;
     let given = [
@@ -202,6 +214,10 @@ pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
         Some(starts) => (true, starts),
         None => (false, committed(client, group).await.map_err(&denied)?),
     };
+    // Old clients may commit without a group id. Otherwise an empty one is an unset variable of a script.
+    if group.is_empty() && committed.is_empty() {
+        return Err(ApiError::invalid("consumer_group_id is empty"));
+    }
     let mut planned = Vec::new();
     for (topic, positions) in positions(client, &body, &committed).await? {
         let of_topic = plan(client, &topic, &positions).await;
@@ -213,11 +229,12 @@ pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
         return Err(ApiError::new(ApiError::WRONG_STATE, why));
     }
     if body.validate_only != Some(true) {
-        let offsets = planned.iter().map(|(key, it)| (key.clone(), it.after));
+        let offsets = Offsets::from_iter(planned.iter().map(|(key, it)| (key.clone(), it.after)));
+        check_reads_all(client, &offsets).await?;
         if is_share {
-            reset_queues(client, group, &offsets.collect()).await?;
+            reset_queues(client, group, &offsets).await?;
         } else {
-            commit(client, group, &offsets.collect()).await?;
+            commit(client, group, &offsets).await?;
         }
     }
     let each = planned.iter().map(|(key, it)| {

@@ -5,6 +5,8 @@
 //! A route that Confluent's REST Proxy lacks takes its names in the body, where any text is safe.
 
 mod acls;
+mod cluster;
+mod configs;
 mod groups;
 mod positions;
 mod quotas;
@@ -13,6 +15,7 @@ mod topics;
 mod transactions;
 mod users;
 
+use hyper::body::Body;
 use hyper::Method;
 use seedlog_base::logging::admin::HTTP_ADMIN_CLIENT_ID;
 use seedlog_net::consumer::Isolation;
@@ -22,11 +25,36 @@ use crate::error::ApiError;
 use crate::path::Admin;
 use crate::reply::Reply;
 
+/// A body above this size, or of an unknown size, waits for its user's other such changes.
+const SMALL_BODY_BYTES: u64 = 16 << 10;
+
+/// Refuses the parts of a change that its route would ignore. They may be meant to narrow it, or to make it a dry run.
+async fn check_unused_parts(call: &mut Call, resource: Admin<'_>) -> Result<(), ApiError> {
+    let is_delete = call.head.method == Method::DELETE;
+    if !(is_delete && matches!(resource, Admin::Acls)) {
+        call.check_parameters(&[])?;
+    }
+    if is_delete && !matches!(call.read_body().await?.trim_ascii(), b"" | b"null" | b"{}") {
+        return Err(ApiError::invalid("a DELETE takes no body"));
+    }
+    Ok(())
+}
+
 pub async fn route(mut call: Call, resource: Admin<'_>) -> Result<Reply, ApiError> {
     call.client.id = HTTP_ADMIN_CLIENT_ID;
     // A reset and a trim count from the high watermark, as in Kafka's tools.
     call.client.isolation = Isolation::ReadUncommitted;
     let method = call.head.method.clone();
+    // The rights depend on the body, so a user without any could otherwise fill the pool with unfinished ones.
+    let is_small = (call.body.size_hint().upper()).is_some_and(|it| it <= SMALL_BODY_BYTES);
+    let mut _turn = None;
+    if !method.is_safe() {
+        if !is_small {
+            let user = &call.client.identity.principal;
+            _turn = Some(call.limits.large_changes.lock(user).await);
+        }
+        check_unused_parts(&mut call, resource).await?;
+    }
     let call = &mut call;
     match (resource, method) {
         (Admin::Topics, Method::POST) => topics::create(call).await,
@@ -34,9 +62,18 @@ pub async fn route(mut call: Call, resource: Admin<'_>) -> Result<Reply, ApiErro
         (Admin::Topic(name), Method::PATCH) => topics::grow(call, name).await,
         (Admin::Topic(name), Method::DELETE) => topics::delete(call, name).await,
         (Admin::Topic(name), _) => topics::describe(call, name).await,
-        (Admin::TopicConfigs(name), _) => topics::configs(call, name).await,
-        (Admin::AlterTopicConfigs(name), _) => topics::alter_configs(call, name).await,
+        (Admin::TopicConfigs(name), _) => configs::list(call, name).await,
+        (Admin::TopicConfig { topic, name }, Method::PUT) => configs::set(call, topic, name).await,
+        (Admin::TopicConfig { topic, name }, Method::DELETE) => {
+            configs::reset(call, topic, name).await
+        }
+        (Admin::TopicConfig { topic, name }, _) => configs::get(call, topic, name).await,
+        (Admin::AlterTopicConfigs(name), _) => configs::alter(call, name).await,
         (Admin::DeleteRecords(name), _) => topics::delete_records(call, name).await,
+        (Admin::Reassignments(name), _) => cluster::reassignments(call, name).await,
+        (Admin::Brokers, _) => cluster::brokers(call).await,
+        (Admin::BrokerConfigs, _) => configs::list_of_brokers(call).await,
+        (Admin::Groups, _) => cluster::groups(call).await,
         (Admin::ResetOffsets, _) => groups::reset(call).await,
         (Admin::DeleteGroup, _) => groups::delete(call).await,
         (Admin::AbortTransaction, _) => transactions::abort(call).await,

@@ -1,8 +1,7 @@
 //! Lists, sets and removes client quotas.
 
-use std::collections::BTreeMap;
-
 use bytesize::ByteSize;
+use seedlog_client::access::names::check_quotas;
 use seedlog_client::access::{quota_json, quotas_in};
 use seedlog_client::response;
 use seedlog_core::api::AclOperation::{AlterConfigs, DescribeConfigs};
@@ -13,7 +12,7 @@ use serde_json::value::RawValue;
 use super::requests::{self, change, ITEMS_MAX};
 use crate::call::Call;
 use crate::error::{needs_on_cluster, ApiError};
-use crate::json::{List, Object};
+use crate::json::{List, Map, Object};
 use crate::reply::{self, Reply};
 use crate::scalars::unquoted;
 
@@ -29,7 +28,7 @@ enum EntityType {
 #[serde(deny_unknown_fields)]
 struct AlterBody {
     /// A null name stands for the default.
-    entity: BTreeMap<EntityType, Option<String>>,
+    entity: Map<EntityType, Option<String>>,
     data: List<Object<NewQuota>, ITEMS_MAX>,
 }
 
@@ -80,7 +79,7 @@ pub async fn list(call: &Call) -> Result<Reply, ApiError> {
 
 pub async fn alter(call: &mut Call) -> Result<Reply, ApiError> {
     let AlterBody {
-        entity,
+        entity: Map(entity),
         data: List(quotas),
     } = call.read_json().await?;
     let entity = entity.into_iter().map(|(kind, entity_name)| {
@@ -95,11 +94,13 @@ pub async fn alter(call: &mut Call) -> Result<Reply, ApiError> {
         }
     });
     let ops = quotas.into_iter().map(|Object(it)| it.into_change());
+    let changes = QuotaChanges {
+        entity: entity.collect(),
+        ops: ops.collect::<Result<_, _>>()?,
+    };
+    check_quotas(&changes).map_err(ApiError::invalid)?;
     let request = Request::AlterClientQuotas(AlterClientQuotasRequest {
-        entries: vec![QuotaChanges {
-            entity: entity.collect(),
-            ops: ops.collect::<Result<_, _>>()?,
-        }],
+        entries: vec![changes],
         validate_only: false,
     });
     let altered = change(call, request, "quotas").await;

@@ -1,18 +1,42 @@
-//! Sends the changes that the controller decides, and builds the lists of the v3 routes.
+//! Sends the changes that the controller decides, and holds what the v3 routes share of bodies and responses.
 
+use hyper::header::LOCATION;
+use hyper::StatusCode;
+use seedlog_client::access::{authorizer_in, authorizer_request, Authorizer};
 use seedlog_client::error::check_response;
+use seedlog_client::position::Position;
+use seedlog_client::response;
 use seedlog_core::api::{Request, Response};
 use serde_json::{json, Value};
 
+use super::positions::Positions;
 use crate::call::Call;
+use crate::client::Client;
 use crate::error::ApiError;
 use crate::reply::Reply;
+use crate::scalars::Integer;
 use crate::topics::cluster_id;
 
 /// The timeout that a request allows its broker.
 pub const TIMEOUT_MS: i32 = 5_000;
 /// The most items of an array in a body.
 pub const ITEMS_MAX: usize = 1_000;
+
+/// Adds an offset that a body names. Two for one partition would leave it to their order what is deleted or skipped.
+pub fn add_offset(
+    positions: &mut Positions,
+    topic: &str,
+    Integer(index): Integer<i32>,
+    Integer(offset): Integer<u64>,
+) -> Result<(), ApiError> {
+    let position = Position::Offset(offset as i64);
+    match positions.insert(index, position) {
+        Some(former) if former != position => Err(ApiError::invalid(format!(
+            "{topic}/{index} is given twice, with different offsets"
+        ))),
+        _ => Ok(()),
+    }
+}
 
 /// Sends a change once, because a repeat could fail on the effect of the first. `subject` names its object in an error.
 pub async fn change(call: &Call, request: Request, subject: &str) -> Result<Response, ApiError> {
@@ -26,6 +50,22 @@ pub async fn change(call: &Call, request: Request, subject: &str) -> Result<Resp
     })?;
     check_response(&response, subject)?;
     Ok(response)
+}
+
+pub async fn authorizer(client: &Client) -> Result<Authorizer, ApiError> {
+    let request = Request::DescribeConfigs(authorizer_request());
+    let response = client.call(request).await?;
+    Ok(authorizer_in(response!(DescribeConfigs, response))?)
+}
+
+/// Gives a response the status 201, and the URL of what is new.
+pub fn created(mut reply: Reply, location: Option<String>) -> Reply {
+    *reply.status_mut() = StatusCode::CREATED;
+    let location = location.and_then(|it| it.parse().ok());
+    reply
+        .headers_mut()
+        .extend(location.map(|it| (LOCATION, it)));
+    reply
 }
 
 /// The URL of a path below this cluster.

@@ -1,31 +1,25 @@
-//! Lists, creates, configures, grows, trims and deletes topics.
+//! Lists, creates, grows, trims and deletes topics.
 
-use std::collections::BTreeMap;
-
-use hyper::StatusCode;
-use seedlog_base::config::units;
 use seedlog_client::error::check_response;
 use seedlog_client::position::Position;
 use seedlog_client::response;
 use seedlog_client::topics::{
-    configs_in, configs_request, create_partitions_request, delete_records_requests,
-    delete_topic_request,
+    create_partitions_request, delete_records_requests, delete_topic_request,
 };
-use seedlog_core::api::AclOperation::{
-    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs,
-};
+use seedlog_core::api::AclOperation::{Alter, Create, Delete, Describe};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::metadata_request;
 use serde::Deserialize;
 use serde_json::{json, Value};
 
-use super::positions::{in_each, plan, PARTITIONS_MAX};
-use super::requests::{self, change, url, ITEMS_MAX, TIMEOUT_MS};
+use super::configs::Config;
+use super::positions::{in_each, plan, Positions, PARTITIONS_MAX};
+use super::requests::{self, add_offset, change, url, ITEMS_MAX, TIMEOUT_MS};
 use crate::call::Call;
-use crate::client::with_retries;
+use crate::client::{permits, with_retries};
 use crate::error::{needs_on_topic, ApiError};
-use crate::json::{List, Object};
+use crate::json::{List, Map, Object};
 use crate::reply::{self, Reply};
 use crate::scalars::{Integer, Parsed};
 use crate::topics::cluster_id;
@@ -36,30 +30,8 @@ struct CreateBody {
     topic_name: String,
     partitions_count: Option<Integer<i32>>,
     replication_factor: Option<Integer<i16>>,
-    replicas_assignments: Option<BTreeMap<i32, List<Integer<i32>, ITEMS_MAX>>>,
+    replicas_assignments: Option<Map<i32, List<Integer<i32>, ITEMS_MAX>>>,
     configs: Option<List<Object<Config>, ITEMS_MAX>>,
-    validate_only: Option<bool>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Config {
-    name: String,
-    value: Option<String>,
-    operation: Option<Operation>,
-}
-
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-enum Operation {
-    Set,
-    Delete,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct AlterBody {
-    data: List<Object<Config>, ITEMS_MAX>,
     validate_only: Option<bool>,
 }
 
@@ -85,10 +57,35 @@ struct NewStart {
     offset: Integer<u64>,
 }
 
-impl Config {
-    /// Converts a unit, as in `7d`.
-    fn plain_value(&self) -> Option<String> {
-        Some(units::plain(&self.name, self.value.as_ref()?))
+impl CreateBody {
+    fn into_topic(self) -> Result<NewTopic, ApiError> {
+        let assignments = self.replicas_assignments.into_iter().flat_map(|Map(it)| it);
+        let assignments = assignments.map(|(index, List(nodes))| Assignment {
+            index,
+            brokers: nodes.into_iter().map(|Integer(it)| NodeId(it)).collect(),
+        });
+        let List(configs) = self.configs.unwrap_or_default();
+        let configs = configs.into_iter().map(|Object(it)| it.of_new_topic());
+        let mut topic = NewTopic {
+            name: self.topic_name,
+            partitions: self.partitions_count.map_or(-1, |Integer(it)| it),
+            replication_factor: self.replication_factor.map_or(-1, |Integer(it)| it),
+            assignments: assignments.collect(),
+            configs: configs.collect::<Result<_, _>>()?,
+        };
+        // Confluent's proxy takes both numbers beside assignments, and a broker takes neither.
+        if let Some(first) = topic.assignments.first() {
+            let (partitions, replicas) = (topic.assignments.len(), first.brokers.len());
+            if ![-1, partitions as i32].contains(&topic.partitions)
+                || ![-1, replicas as i16].contains(&topic.replication_factor)
+            {
+                return Err(ApiError::invalid(format!(
+                    "replicas_assignments means partitions_count {partitions} and replication_factor {replicas}, but the body says otherwise"
+                )));
+            }
+            (topic.partitions, topic.replication_factor) = (-1, -1);
+        }
+        Ok(topic)
     }
 }
 
@@ -126,52 +123,61 @@ impl Summary<'_> {
             "partitions_count": self.partitions,
             "partitions": {"related": format!("{}/topics/{name}/partitions", call.base_url)},
             "configs": {"related": format!("{own}/configs")},
-            "partition_reassignments": {"related": null},
+            "partition_reassignments": {"related": format!("{own}/partitions/-/reassignment")},
         })
     }
+}
+
+/// Confluent's proxy has one name for this parameter in its document, and another in its list of topics.
+fn wants_operations(call: &Call) -> Result<bool, ApiError> {
+    let mut is_wanted = false;
+    for name in [
+        "include_authorized_operations",
+        "includeAuthorizedOperations",
+    ] {
+        let text = call.parameter::<String>(name, "text")?;
+        let flag = text.map_or(Ok(false), |it| it.to_ascii_lowercase().parse::<bool>());
+        is_wanted |=
+            flag.map_err(|_| ApiError::invalid(format!("{name} must be true or false")))?;
+    }
+    Ok(is_wanted)
+}
+
+/// A topic, with the client's rights if the metadata has them.
+fn topic_json(call: &Call, topic: &TopicMetadata) -> Value {
+    let mut object = Summary::of(topic).to_json(call);
+    if topic.operations != OPERATIONS_OMITTED {
+        let granted = (AclOperation::VALUES.iter()).filter(|it| permits(topic.operations, **it));
+        object["authorized_operations"] = granted.map(|it| it.name()).collect();
+    }
+    object
 }
 
 pub async fn list(call: &Call) -> Result<Reply, ApiError> {
     let mut request = metadata_request(None);
     request.topics = None;
+    request.topic_operations = wants_operations(call)?;
     let topics = call.client.metadata(request).await?.topics;
     let listed = topics.iter().filter(|it| !it.is_internal);
-    let listed = listed.map(|it| Summary::of(it).to_json(call));
+    let listed = listed.map(|it| topic_json(call, it));
     requests::list(call, "KafkaTopicList", "topics", listed)
 }
 
 pub async fn describe(call: &Call, name: &str) -> Result<Reply, ApiError> {
-    let topic = call.client.topic(name, false).await;
+    let topic = if wants_operations(call)? {
+        call.client.topic_with_operations(name).await
+    } else {
+        call.client.topic(name, false).await
+    };
     let topic = topic.map_err(needs_on_topic(Describe, name))?;
-    call.json(&Summary::of(&topic).to_json(call))
+    call.json(&topic_json(call, &topic))
 }
 
 pub async fn create(call: &mut Call) -> Result<Reply, ApiError> {
     let body: CreateBody = call.read_json().await?;
-    let name = &body.topic_name;
-    let assignments = body.replicas_assignments.into_iter().flatten();
-    let assignments = assignments.map(|(index, List(nodes))| Assignment {
-        index,
-        brokers: nodes.into_iter().map(|Integer(it)| NodeId(it)).collect(),
-    });
-    let List(configs) = body.configs.unwrap_or_default();
-    if configs.iter().any(|Object(it)| it.operation.is_some()) {
-        return Err(ApiError::invalid(
-            "a config of a new topic has no operation",
-        ));
-    }
-    let configs = configs.into_iter().map(|Object(it)| NewConfig {
-        value: it.plain_value(),
-        name: it.name,
-    });
-    let topic = NewTopic {
-        name: name.clone(),
-        partitions: body.partitions_count.map_or(-1, |Integer(it)| it),
-        replication_factor: body.replication_factor.map_or(-1, |Integer(it)| it),
-        assignments: assignments.collect(),
-        configs: configs.collect(),
-    };
     let validate_only = body.validate_only.unwrap_or(false);
+    let topic = body.into_topic()?;
+    let name = &topic.name.clone();
     let request = Request::CreateTopics(CreateTopicsRequest {
         topics: vec![topic],
         timeout_ms: TIMEOUT_MS,
@@ -189,11 +195,12 @@ pub async fn create(call: &mut Call) -> Result<Reply, ApiError> {
         partitions: created.partitions,
         replicas: created.replication_factor,
     };
-    let mut reply = call.json(&summary.to_json(call))?;
-    if !validate_only {
-        *reply.status_mut() = StatusCode::CREATED;
+    let reply = call.json(&summary.to_json(call))?;
+    if validate_only {
+        return Ok(reply);
     }
-    Ok(reply)
+    let location = url(call, &format!("topics/{name}"));
+    Ok(requests::created(reply, Some(location)))
 }
 
 pub async fn grow(call: &mut Call, name: &str) -> Result<Reply, ApiError> {
@@ -225,73 +232,6 @@ pub async fn delete(call: &Call, name: &str) -> Result<Reply, ApiError> {
     Ok(reply::no_content())
 }
 
-fn source_name(source: i8) -> &'static str {
-    match source {
-        SOURCE_TOPIC => "DYNAMIC_TOPIC_CONFIG",
-        SOURCE_BROKER => "DYNAMIC_BROKER_CONFIG",
-        SOURCE_CLUSTER => "DYNAMIC_DEFAULT_BROKER_CONFIG",
-        SOURCE_STATIC => "STATIC_BROKER_CONFIG",
-        SOURCE_DEFAULT => "DEFAULT_CONFIG",
-        _ => "UNKNOWN",
-    }
-}
-
-pub async fn configs(call: &Call, name: &str) -> Result<Reply, ApiError> {
-    let request = Request::DescribeConfigs(DescribeConfigsRequest {
-        include_synonyms: true,
-        ..configs_request(RESOURCE_TOPIC, name)
-    });
-    let configs = configs_in(call.client.call(request).await?, name).map_err(ApiError::from);
-    let configs = configs.map_err(needs_on_topic(DescribeConfigs, name))?;
-    let path = format!("topics/{name}/configs");
-    let each = configs.iter().map(|config| {
-        let synonyms = config.synonyms.iter();
-        let synonyms = synonyms.map(
-            |it| json!({"name": it.name, "value": it.value, "source": source_name(it.source)}),
-        );
-        json!({
-            "kind": "KafkaTopicConfig",
-            "metadata": {"self": url(call, &path)},
-            "cluster_id": cluster_id(call),
-            "topic_name": name,
-            "name": config.name,
-            "value": config.value,
-            "is_default": config.source == SOURCE_DEFAULT,
-            "is_read_only": config.read_only,
-            "is_sensitive": config.is_sensitive,
-            "source": source_name(config.source),
-            "synonyms": Value::from_iter(synonyms),
-        })
-    });
-    requests::list(call, "KafkaTopicConfigList", &path, each)
-}
-
-pub async fn alter_configs(call: &mut Call, name: &str) -> Result<Reply, ApiError> {
-    let AlterBody {
-        data: List(configs),
-        validate_only,
-    } = call.read_json().await?;
-    let configs = configs.into_iter().map(|Object(it)| ConfigChange {
-        operation: match it.operation {
-            None | Some(Operation::Set) => OPERATION_SET,
-            Some(Operation::Delete) => OPERATION_DELETE,
-        },
-        value: it.plain_value(),
-        name: it.name,
-    });
-    let request = Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
-        resources: vec![ConfigChanges {
-            resource_type: RESOURCE_TOPIC,
-            resource_name: name.into(),
-            configs: configs.collect(),
-        }],
-        validate_only: validate_only.unwrap_or(false),
-    });
-    let altered = change(call, request, &format!("topic {name}")).await;
-    altered.map_err(needs_on_topic(AlterConfigs, name))?;
-    Ok(reply::no_content())
-}
-
 pub async fn delete_records(call: &mut Call, name: &str) -> Result<Reply, ApiError> {
     let body: TrimBody = call.read_json().await?;
     let trimmed = trim(call, name, &body).await;
@@ -304,10 +244,11 @@ async fn trim(call: &Call, name: &str, body: &TrimBody) -> Result<Reply, ApiErro
     let positions = match (body.to, &body.offsets, only) {
         (Some(Parsed(to)), None, _) => in_each(client, name, only, to).await?,
         (None, Some(List(offsets)), None) => {
-            let each = offsets
-                .iter()
-                .map(|Object(it)| (it.partition_id.0, Position::Offset(it.offset.0 as i64)));
-            each.collect()
+            let mut positions = Positions::new();
+            for Object(it) in offsets {
+                add_offset(&mut positions, name, it.partition_id, it.offset)?;
+            }
+            positions
         }
         _ => {
             return Err(ApiError::invalid(

@@ -1,15 +1,18 @@
 //! Lists users, sets their passwords and deletes them.
 
 use seedlog_base::config::bootstrap_user::{parse_password, user_name};
+use seedlog_client::access::lockout::{check_deletions, Login};
 use seedlog_client::access::{upsertion, user_json, users_in};
 use seedlog_client::response;
 use seedlog_core::api::AclOperation::{Alter, Describe};
 use seedlog_core::api::*;
-use seedlog_core::sasl::{ScramHash, ITERATIONS};
+use seedlog_core::principal::Identity;
+use seedlog_core::sasl::{Mechanism, ScramHash, ITERATIONS};
 use serde::Deserialize;
 
-use super::requests::{self, change};
+use super::requests::{self, authorizer, change};
 use crate::call::Call;
+use crate::client::{permits, Client};
 use crate::error::{needs_on_cluster, ApiError};
 use crate::reply::{self, Reply};
 use crate::workers;
@@ -25,15 +28,47 @@ struct AlterBody {
 #[serde(deny_unknown_fields)]
 struct DeleteBody {
     name: String,
+    force: Option<bool>,
 }
 
 /// Describes one user, or all.
-async fn describe(call: &Call, name: Option<&str>) -> Result<Vec<DescribedUser>, ApiError> {
+pub async fn describe(call: &Call, name: Option<&str>) -> Result<Vec<DescribedUser>, ApiError> {
     let users = name.map(|it| vec![Named { name: it.into() }]);
     let request =
         Request::DescribeUserScramCredentials(DescribeUserScramCredentialsRequest { users });
     let response = call.client.call(request).await?;
     Ok(users_in(response!(DescribeUserScramCredentials, response))?)
+}
+
+/// Reads the superusers with the broker's rights. Only a client with ALTER on the cluster may learn of the result.
+pub async fn super_users(call: &Call) -> Result<Vec<String>, ApiError> {
+    let broker = Client::new(call.client.brokers.clone(), Identity::BROKER);
+    Ok(authorizer(&broker).await?.super_users)
+}
+
+async fn may_alter_cluster(client: &Client) -> Result<bool, ApiError> {
+    let request = Request::DescribeCluster(DescribeClusterRequest {
+        operations: true,
+        ..Default::default()
+    });
+    let operations = response!(DescribeCluster, client.call(request).await?).operations;
+    Ok(permits(operations, Alter))
+}
+
+async fn check_lockout(call: &Call, deletions: &[CredentialDeletion]) -> Result<(), ApiError> {
+    let login = match call.session.mechanism() {
+        Some(Mechanism::Plain) => Login::Password(Mechanism::Plain),
+        _ => Login::Passwordless(&call.client.identity.principal),
+    };
+    let (super_users, users) = (super_users(call).await?, describe(call, None).await?);
+    match check_deletions(deletions, &super_users, &users, login) {
+        // The core refuses any other client, and logs the denial.
+        Err(why) if may_alter_cluster(&call.client).await? => Err(ApiError::new(
+            ApiError::WRONG_STATE,
+            format!("{why}; first give another superuser a password, or force the deletion"),
+        )),
+        _ => Ok(()),
+    }
 }
 
 async fn send(
@@ -76,7 +111,7 @@ pub async fn alter(call: &mut Call) -> Result<Reply, ApiError> {
 }
 
 pub async fn delete(call: &mut Call) -> Result<Reply, ApiError> {
-    let DeleteBody { name } = call.read_json().await?;
+    let DeleteBody { name, force } = call.read_json().await?;
     let users = describe(call, Some(&name))
         .await
         .map_err(needs_on_cluster(Alter))?;
@@ -89,5 +124,8 @@ pub async fn delete(call: &mut Call) -> Result<Reply, ApiError> {
         deletions: deletions.collect(),
         ..Default::default()
     };
+    if force != Some(true) {
+        check_lockout(call, &request.deletions).await?;
+    }
     send(call, &name, request).await
 }

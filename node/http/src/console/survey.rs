@@ -20,7 +20,7 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::client::{Client, PARTITIONS_PER_REQUEST};
+use crate::client::{permits, Client, PARTITIONS_PER_REQUEST};
 use crate::error::{check, ApiError};
 
 /// The longest wait for a broker.
@@ -143,10 +143,10 @@ impl Survey<'_> {
 
     /// Fails unless the viewer may describe the cluster. Without this check, each refresh would log denied requests.
     pub async fn check_describes_cluster(&self) -> Result<(), ApiError> {
-        match self.cluster().await?.operations & (1 << AclOperation::Describe.code()) {
-            0 => check(ErrorCode::ClusterAuthorizationFailed, "the cluster"),
-            _ => Ok(()),
+        if permits(self.cluster().await?.operations, AclOperation::Describe) {
+            return Ok(());
         }
+        check(ErrorCode::ClusterAuthorizationFailed, "the cluster")
     }
 
     /// Sends a request that this broker passes to the controller, and holds while there is none.

@@ -12,7 +12,7 @@ use seedlog_core::principal::Identity;
 use seedlog_net::consumer::{metadata_request, topic_ref};
 use tokio::time::Instant;
 
-use crate::client::Client;
+use crate::client::{permits, Client};
 use crate::error::ApiError;
 
 /// A client's right is looked up again after at most this time.
@@ -40,7 +40,7 @@ impl Writers {
         request.topic_operations = true;
         let mut topics = client.metadata(request).await?.topics;
         let described = topics.pop().unwrap_or_default();
-        if described.operations & (1 << AclOperation::Write.code()) == 0 {
+        if !permits(described.operations, AclOperation::Write) {
             return produce_nothing(client, topic).await;
         }
         if described.error == ErrorCode::None {

@@ -66,8 +66,49 @@ fn a_foreign_host_or_origin_is_refused_before_anything_happens() {
     }
 }
 
+#[test]
+fn the_metrics_port_refuses_a_browser_under_a_foreign_name() {
+    const BROWSER: &str = "User-Agent: Mozilla/5.0";
+    const SCRAPER: &str = "User-Agent: Prometheus/3.5.0";
+    let site = Site::new("http-rebound-metrics");
+    let _broker = site.start("advertise=broker.example:9092", "--metrics-port 0");
+    let log = site.logged(&["metrics are at"]);
+    let (_, url) = log.split_once("metrics are at http://").expect("logged");
+    let port = Web::at(url.split_once('/').expect("a path").0);
+    for (path, host, headers, status) in [
+        ("/metrics", "rebound.example:9094", BROWSER, 421),
+        ("/metrics", "rebound.example.", BROWSER, 421),
+        ("/metrics", "rebound.example", "Accept-Language: en", 421),
+        ("/metrics", "broker-1.corp.example:9094", SCRAPER, 200),
+        ("/metrics", "seedlog-0.seedlog.prod", SCRAPER, 200),
+        ("/metrics", "Broker.example:9094", BROWSER, 200),
+        ("/metrics", "seedlog.prod.svc.cluster.local", BROWSER, 200),
+        ("/metrics", "localhost:9094", BROWSER, 200),
+        ("/metrics", "127.0.0.1:9094", BROWSER, 200),
+        ("/metrics", "[::1]:9094", BROWSER, 200),
+        ("/readyz", "rebound.example", BROWSER, 200),
+    ] {
+        let answer = port.with(&format!("Host: {host}\r\n{headers}")).get(path);
+        assert_eq!(answer.status, status, "{path} {host} {headers}");
+    }
+}
+
 /// Starts three brokers that enforce ACLs. Returns a way to run commands as their superuser, and their HTTP listeners.
 pub fn secured(site: &Site) -> (impl Fn(&str) -> String, Vec<Web>) {
+    let (broker, webs) = secured_brokers(site);
+    let login = login_flag(site, "admin");
+    let run = move |line: &str| client(&broker, &words(&format!("{line} {login}")));
+    (run, webs)
+}
+
+/// The flag with which a command logs in as this user.
+pub fn login_flag(site: &Site, user: &str) -> String {
+    let login = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={user}\nsasl.password={PASSWORD}\n");
+    site.write(user, &login);
+    format!("--command-config {}", site.0.join(user).display())
+}
+
+pub fn secured_brokers(site: &Site) -> (Broker, Vec<Web>) {
     let listeners =
         "--listener http://127.0.0.1:0?sasl=PLAIN&console --listener admin://127.0.0.1:0?sasl=PLAIN";
     let (mut broker, webs) = brokers(site, 3, &format!("{listeners} {BOOTSTRAP}"));
@@ -81,16 +122,7 @@ pub fn secured(site: &Site) -> (impl Fn(&str) -> String, Vec<Web>) {
         .nth(2)
         .and_then(|it| it.split(|it: char| !it.is_ascii_digit()).next());
     broker.address = format!("127.0.0.1:{}", port.expect("a port"));
-    let login = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password={PASSWORD}\n");
-    site.write("admin", &login);
-    let settings = site.0.join("admin").display().to_string();
-    let run = move |line: &str| {
-        client(
-            &broker,
-            &words(&format!("{line} --command-config {settings}")),
-        )
-    };
-    (run, webs)
+    (broker, webs)
 }
 
 /// The ACLs and quotas are checked at a leader, which two of the three brokers are not.

@@ -13,7 +13,7 @@ use crate::process::*;
 use crate::security::{Site, PASSWORD};
 
 /// Sends a request to a path below the cluster.
-fn ask(web: &Web, line: &str, body: &Value) -> Answer {
+pub fn ask(web: &Web, line: &str, body: &Value) -> Answer {
     let below = web.v3_path("t").replace("topics/t/records", "");
     web.send(
         &line.replacen(' ', &format!(" {below}"), 1),
@@ -25,6 +25,8 @@ fn ask(web: &Web, line: &str, body: &Value) -> Answer {
 const CHANGES: &str = r#"POST topics | {"topic_name": "t"} | CREATE on topic t | create topic t
 PATCH topics/t | {"partitions_count": 2} | ALTER on topic t | grow topic t to 2
 POST topics/t/configs:alter | {"data": [{"name": "retention.ms", "value": "7d"}]} | ALTER_CONFIGS on topic t | retention.ms=604800000
+PUT topics/t/configs/segment.ms | {"value": "1h"} | ALTER_CONFIGS on topic t | segment.ms=3600000
+DELETE topics/t/configs/segment.ms | null | ALTER_CONFIGS on topic t | delete segment.ms
 POST topics/t/records:delete | {"to": "end"} | DELETE on topic t | delete records of t
 POST consumer-groups:reset | {"consumer_group_id": "g", "topic_name": "t", "to": "end"} | READ on group g | reset the offsets of group g
 POST consumer-groups:delete | {"consumer_group_id": "g"} | DELETE on group g | delete group g
@@ -78,6 +80,64 @@ fn a_change_needs_the_option_admin_and_no_other_origin() {
         json!(["t"])
     );
     assert_eq!(closed.get("/health").ok(), json!({"status": "ready"}));
+}
+
+#[test]
+fn a_change_refuses_what_it_would_ignore() {
+    let site = Site::new("http-admin-ignored");
+    let (broker, webs) = brokers(&site, 1, "");
+    let web = &webs[0];
+    client_with(&broker, &words("produce t"), b"a\nb\n");
+    for [line, body, ..] in changes() {
+        let mark = if line.contains('?') { '&' } else { '?' };
+        let dry_run = format!("{line}{mark}validate_only=true");
+        ask(web, &dry_run, &parsed(body)).fails(42206, "no parameter validate_only");
+        if line.starts_with("DELETE") {
+            ask(web, line, &json!({"validate_only": true})).fails(42206, "takes no body");
+        }
+    }
+    let twice =
+        json!({"offsets": [{"partition_id": 0, "offset": 0}, {"partition_id": 0, "offset": 2}]});
+    ask(web, "POST topics/t/records:delete", &twice).fails(42206, "t/0 is given twice");
+    let offsets = [0, 2].map(|it| json!({"topic_name": "t", "partition_id": 0, "offset": it}));
+    let twice = json!({"consumer_group_id": "g", "offsets": offsets});
+    ask(web, "POST consumer-groups:reset", &twice).fails(42206, "t/0 is given twice");
+    let unset = json!({"consumer_group_id": "", "topic_name": "t", "to": "end"});
+    ask(web, "POST consumer-groups:reset", &unset).fails(42206, "is empty");
+    let misspelt = json!({"data": [{"name": "retention.m", "operation": "DELETE"}]});
+    ask(web, "POST topics/t/configs:alter", &misspelt).fails(404, "no config retention.m");
+    let twice = r#"{"entity": {"user": "ann", "user": null}, "data": [{"name": "producer_byte_rate", "value": 1}]}"#;
+    let quotas = web.v3_path("t").replace("topics/t/records", "quotas:alter");
+    (web.send(&format!("POST {quotas}"), twice.as_bytes())).fails(42206, "given twice");
+    assert_eq!(client(&broker, &words("consume t --until-end")), "a\nb\n");
+}
+
+#[test]
+fn behind_a_proxy_that_rewrites_the_host_only_the_own_page_changes_the_cluster() {
+    let site = Site::new("http-admin-proxy");
+    let _broker = site.start(
+        "",
+        "--listener http://127.0.0.1:0?admin&advertise=http://log.example:80",
+    );
+    let web = &listeners(&site, 1)[0];
+    for (origin, fetch_site, status) in [
+        ("https://proxy.example", Some("same-origin"), 200),
+        ("https://proxy.example", Some("same-site"), 403),
+        ("http://proxy.example", None, 403),
+        ("http://log.example", None, 200),
+        ("http://log.example", Some("cross-site"), 403),
+        ("http://log.example:81", None, 403),
+    ] {
+        let mut page = web.with(&format!("Origin: {origin}"));
+        if let Some(it) = fetch_site {
+            page = page.with(&format!("Sec-Fetch-Site: {it}"));
+        }
+        let path = web.v3_path("t").replace("/t/records", "");
+        let answer = page.post(&path, json!({"topic_name": "t", "validate_only": true}));
+        assert_eq!(answer.status, status, "{origin} {fetch_site:?}");
+    }
+    let rebound = web.with("Host: rebound.example\r\nSec-Fetch-Site: same-origin");
+    rebound.get("/topics").fails(421, "rebound.example");
 }
 
 #[test]

@@ -2,10 +2,12 @@
 
 mod access;
 mod admin;
+mod confluent;
 mod consumers;
 mod forms;
 mod produce;
 mod queues;
+mod rights;
 mod search;
 mod tail;
 mod web;

@@ -64,12 +64,7 @@ pub fn listeners(site: &Site, count: usize) -> Vec<Web> {
     );
     let lines = log.lines().filter(|it| it.contains("event=http_ready"));
     let addresses = lines.filter_map(|it| it.split("://").nth(1)?.split(' ').next());
-    addresses
-        .map(|it| Web {
-            address: it.into(),
-            headers: String::new(),
-        })
-        .collect()
+    addresses.map(Web::at).collect()
 }
 
 /// Writes these lines to `t` in the transaction `import`, which stays open until the process's input ends.
@@ -122,6 +117,13 @@ pub fn read_head(reader: &mut impl BufRead) -> (u16, String) {
 }
 
 impl Web {
+    pub fn at(address: &str) -> Web {
+        Web {
+            address: address.into(),
+            headers: String::new(),
+        }
+    }
+
     pub fn with(&self, header: &str) -> Web {
         Web {
             address: self.address.clone(),

@@ -1,7 +1,7 @@
 // The dialogs that edit users, ACLs and quotas, and the one that checks a right.
 
 import { admin, adminQuery, openDialog } from './dialog.js';
-import { h } from './dom.js';
+import { focusSoon, h } from './dom.js';
 import { capital } from './text.js';
 import { input, notice, row, select } from './widgets.js';
 
@@ -57,19 +57,25 @@ export function setUser(name) {
 }
 
 /** A dialog that deletes one thing, once the viewer has typed `confirm`. */
-const deletion = (what, confirm, text, remove) =>
+const deletion = (what, confirm, text, remove, fields) =>
   openDialog({
     title: `Delete ${what}`,
     button: 'Delete',
     confirm,
-    content: () => h('p.name', text),
+    content: () => [h('p.name', text), fields?.()],
     run: () => remove().then(() => `Deleted ${what}`),
   });
 
-export const deleteUser = (name) =>
-  deletion(`user ${name}`, name, 'Its connections will be closed. Its ACLs and quotas stay.', () =>
-    admin('users:delete', { name }),
-  );
+export function deleteUser(name) {
+  const form = { force: false, isLastLogin: false };
+  const remove = () =>
+    admin('users:delete', { name, force: form.force }).catch((error) => {
+      form.isLastLogin ||= error.status === 409;
+      throw error;
+    });
+  const fields = () => form.isLastLogin && input('Force the deletion', form, 'force', { type: 'checkbox' });
+  deletion(`user ${name}`, name, 'Its connections will be closed. Its ACLs and quotas stay.', remove, fields);
+}
 
 export function deleteAcl({ resource, pattern, name, ...rest }) {
   const acl = { ...rest, resource_type: resource, pattern_type: pattern, resource_name: name };
@@ -80,6 +86,14 @@ export const deleteQuota = ({ entity, name }) =>
   deletion('the quota', name, `${name} of ${entityText(entity)}`, () =>
     admin('quotas:alter', { entity, data: [{ name, value: null }] }),
   );
+
+function showWarnings(warnings) {
+  openDialog({
+    title: 'The ACLs are added, but may never match',
+    content: () => warnings.map((it) => notice('warn', it)),
+  });
+  focusSoon('dialog button');
+}
 
 export function addAcls() {
   const form = { user: '', permission: 'ALLOW', type: 'TOPIC', name: '', pattern: 'LITERAL', host: '*' };
@@ -109,7 +123,8 @@ export function addAcls() {
       acl.pattern_type = type === 'CLUSTER' ? 'LITERAL' : pattern;
       const data = operations().flatMap((operation) => (form[operation] ? { ...acl, operation } : []));
       if (!data.length) throw { message: 'choose an operation' };
-      await admin('acls:batch', { data });
+      const warnings = (await admin('acls:batch', { data }))?.warnings;
+      if (warnings) showWarnings(warnings);
       return `Added the ACLs of ${acl.principal}`;
     },
   });

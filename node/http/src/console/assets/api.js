@@ -1,23 +1,32 @@
-// Calls the broker. A password stays in this module's memory, and leaves it only as the header Authorization. The tab's
-// storage has only the broker's token for the login, which takes its place after a reload.
+// Calls the broker. A password is sent once, for a token. The tab's storage keeps that token across a reload.
 
 import { redraw } from './dom.js';
 
 /** This exceeds the time for which the broker retries a produce. */
 const TIMEOUT_MS = 40000;
 
-/** Reads or writes the token. A browser that blocks storage loses the login at a reload. */
-function stored(...token) {
+/** Replaces an item, and returns its former value. A browser that blocks storage loses the login at a reload. */
+function store(key, value) {
   try {
-    if (token.length) sessionStorage.setItem('token', token[0]);
-    return sessionStorage.getItem('token');
+    const former = sessionStorage.getItem(key);
+    if (value) sessionStorage.setItem(key, value);
+    else sessionStorage.removeItem(key);
+    return former;
   } catch {
     return null;
   }
 }
 
-const tokenLogin = () => stored() && `Console ${stored()}`;
-let authorization = tokenLogin() || null;
+let authorization = null;
+
+function setToken(token) {
+  store('token', token);
+  authorization = token ? `Console ${token}` : null;
+}
+
+// A restored tab gets its storage back too. Only in a reload does the former page end after this one has begun to load.
+addEventListener('pagehide', () => store('left', Date.now()));
+setToken(store('left') > Date.now() - performance.now() - 1000 && store('token'));
 
 /** `refusal` is the broker's message while it wants a login. */
 export const session = { refusal: null, hasLogin: authorization != null };
@@ -41,7 +50,7 @@ export async function request(path, query = {}, options = {}) {
   const error = { message: `HTTP status ${response.status}`, ...(await response.json().catch(() => null)) };
   if (response.status === 401 && headers.Authorization === (authorization ?? undefined)) {
     session.refusal = error.message;
-    stored('');
+    store('token');
     redraw();
   }
   throw { ...error, status: response.status };
@@ -56,18 +65,15 @@ export async function json(path, query, { signal, timeoutMs = TIMEOUT_MS, ...opt
 export const sendJson = (path, body, { method = 'POST', type = 'application/json', signal } = {}) =>
   json(path, {}, { method, signal, headers: { 'Content-Type': type }, body: JSON.stringify(body) });
 
-/** Tries a value of Authorization, and keeps it if the broker accepts it. */
+/** Tries a value of Authorization, and keeps the token that the broker gives for it. */
 export async function logIn(value) {
-  stored((await json('/ui/api/token', {}, { method: 'POST', headers: { Authorization: value } })).token);
-  authorization = value;
+  setToken((await json('/ui/api/token', {}, { method: 'POST', headers: { Authorization: value } })).token);
   Object.assign(session, { refusal: null, hasLogin: true });
 }
 
 export async function logOut() {
-  const headers = { Authorization: tokenLogin() };
-  stored('');
-  if (headers.Authorization)
-    await json('/ui/api/token', {}, { method: 'DELETE', headers, timeoutMs: 2000 }).catch(() => {});
+  store('token');
+  await json('/ui/api/token', {}, { method: 'DELETE', timeoutMs: 2000 }).catch(() => {});
   location.reload();
 }
 

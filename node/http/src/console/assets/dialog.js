@@ -20,7 +20,7 @@ export const action = (text, open, label) =>
 
 /**
  * `content` returns the fields. `run` does the action, and returns a message to close the dialog with. `confirm` is the
- * name that the viewer must type first, and `button` is the text of the button.
+ * name that the viewer must type first, and `button` is the text of the button, if there is one.
  */
 export function openDialog(options) {
   current = { ...options, typed: '' };
@@ -68,7 +68,7 @@ const dialog = (it, done) =>
       h(
         'footer.tools',
         h('button', { type: 'button', onclick: act(closeDialog) }, 'Close'),
-        h('button.primary', { class: it.confirm && 'bad' }, it.isBusy ? 'Working…' : it.button),
+        it.button && h('button.primary', { class: it.confirm && 'bad' }, it.isBusy ? 'Working…' : it.button),
       ),
     ),
   );

@@ -1,10 +1,12 @@
 //! Requests about users, ACLs, quotas and the authorizer.
 
+pub mod lockout;
+pub mod names;
+
 use seedlog_base::random::{self, RandomError};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, FEATURE, SUPER_USERS};
-use seedlog_core::metadata::decide_name;
 use seedlog_core::sasl::{Mechanism, ScramHash};
 use seedlog_core::secret::Secret;
 use serde_json::{json, Value};
@@ -129,6 +131,7 @@ pub fn delete_acls(
 }
 
 /// The authorizer's configs.
+#[derive(Default)]
 pub struct Authorizer {
     pub mode: String,
     pub super_users: Vec<String>,
@@ -233,34 +236,6 @@ pub fn upsertion(
         salt: salt.into(),
         salted_password: salted.expose().to_vec().into(),
     })
-}
-
-/// Refuses a principal that no client can have. A denial for it would look like a protection, and give none.
-pub fn check_principal(principal: &str) -> Result<(), String> {
-    match principal.split_once(':') {
-        Some(("User", _)) => Ok(()),
-        Some((kind, user)) if kind.eq_ignore_ascii_case("user") => {
-            Err(format!("no client can be '{principal}'; write User:{user}"))
-        }
-        _ => Err(format!(
-            "no client can be '{principal}'; a user of that name is User:{principal}"
-        )),
-    }
-}
-
-/// Whether an ACL applies to all resources of its type.
-pub fn is_wildcard(acl: &AclBinding) -> bool {
-    acl.resource_name == "*" && acl.pattern_type != AclPatternType::Prefixed.code()
-}
-
-/// Refuses an ACL on topics that no topic can match.
-pub fn check_topic_pattern(acl: &AclBinding) -> Result<(), String> {
-    let is_start_of_name = acl.pattern_type == AclPatternType::Prefixed.code()
-        && [".", ".."].contains(&&acl.resource_name[..]);
-    if acl.resource_type != AclResourceType::Topic.code() || is_wildcard(acl) || is_start_of_name {
-        return Ok(());
-    }
-    decide_name(&acl.resource_name)
 }
 
 /// The fields of an ACL. In lower case, these are also the keys in JSON.
