@@ -1,6 +1,6 @@
 //! Fuzzes the subjects of certificates, and the rules that map them to users.
 
-use crate::security::certificate::Certificate;
+use crate::security::certificate::{is_version_1, parse};
 use crate::security::der::{encoded, SEQUENCE};
 use crate::security::principal_rules::PrincipalRules;
 use crate::security::subject::{has_common_name, subject};
@@ -10,7 +10,9 @@ const RULES_BYTES_MAX: usize = 256;
 const UTF8_STRING: u8 = 0x0c;
 const UTC_TIME: u8 = 0x17;
 const SET: u8 = 0x31;
-const NULL: [u8; 2] = [5, 0];
+const SERIAL: [u8; 3] = [2, 1, 1];
+const ED25519: [u8; 7] = [SEQUENCE, 5, 6, 3, 0x2b, 0x65, 0x70];
+const NO_NAME: [u8; 2] = [SEQUENCE, 0];
 const NO_BITS: [u8; 3] = [3, 1, 0];
 const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
 
@@ -28,29 +30,27 @@ pub fn run(input: &[u8]) {
 
 fn fields(der: &[u8]) {
     drop(subject(der));
-    let Some(it) = Certificate::parse(der) else {
+    let Some(it) = parse(der) else {
         return;
     };
-    assert!(!it.is_version_1 || it.extension(&[0x55, 0x1d, 0x11]).is_none());
-    assert!(der.ends_with(it.signature) && it.signed.len() < der.len());
-    let parts = [it.issuer, it.public_key.value, it.signature_algorithm];
-    assert!(parts.iter().all(|part| part.len() < it.signed.len()));
-    assert!([it.not_before, it.not_after]
-        .iter()
-        .all(|time| time.len() == 20));
+    assert!(!is_version_1(&it) || it.extensions().is_empty());
+    assert_eq!(it.as_raw(), der);
+    let parts = [it.issuer.as_raw(), it.subject.as_raw(), it.subject_pki.raw];
+    let signed: &[u8] = it.tbs_certificate.as_ref();
+    assert!(parts.iter().all(|part| part.len() < signed.len()));
 }
 
 /// The least that `subject` reads as a certificate, around the relative names of a subject.
 fn certificate(names: &[u8]) -> Vec<u8> {
     let validity = encoded(SEQUENCE, &encoded(UTC_TIME, b"000101000000Z").repeat(2));
     let fields = [
-        NULL.repeat(3),
+        [&SERIAL[..], &ED25519, &NO_NAME].concat(),
         validity,
         encoded(SEQUENCE, names),
-        NULL.into(),
+        encoded(SEQUENCE, &[&ED25519[..], &NO_BITS].concat()),
     ];
     let signed = encoded(SEQUENCE, &fields.concat());
-    encoded(SEQUENCE, &[&signed[..], &NULL, &NO_BITS].concat())
+    encoded(SEQUENCE, &[&signed[..], &ED25519, &NO_BITS].concat())
 }
 
 /// The text of a name can be read back, so no name can pass for another one, or for several attributes.

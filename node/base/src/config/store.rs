@@ -7,7 +7,6 @@ use base64::prelude::{Engine, BASE64_STANDARD};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::RootCertStore;
 use seedlog_core::secret::Secret;
 
 use super::bootstrap_user::PasswordError;
@@ -169,15 +168,6 @@ impl Store {
             Ok(all) if all.is_empty() => Err(self.error("the file has no PEM certificate")),
             // The parser's error may quote a line of a key.
             all => all.map_err(|_| self.error("the PEM text is malformed")),
-        }
-    }
-
-    /// The file's valid certificates as trusted roots: at least one.
-    pub fn roots(&self) -> Result<RootCertStore, StoreError> {
-        let mut roots = RootCertStore::empty();
-        match roots.add_parsable_certificates(self.trusted()?) {
-            (0, _) => Err(self.error("the file has no valid certificate")),
-            _ => Ok(roots),
         }
     }
 

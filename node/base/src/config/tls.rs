@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -9,13 +10,18 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::ServerConfig;
 use seedlog_core::secret::Secret;
 use tracing::Level;
+use x509_parser::time::ASN1Time;
 
 use crate::config::bootstrap_user::read_password;
 use crate::config::store::{provider, Passwords, Store, StoreError};
 use crate::logging::line::Line;
-use crate::security::certificate::Certificate;
+use crate::security::certificate;
+use crate::tls::chain::check_dates;
 use crate::tls::identity;
-use crate::tls::verifier::{check_dates, Verifier};
+use crate::tls::verifier::Verifier;
+
+/// humantime prints no later time.
+const LAST_SECOND_OF_9999: i64 = 253_402_300_799;
 
 /// The paths of a listener's files.
 #[derive(Clone, Debug, Default)]
@@ -41,9 +47,18 @@ struct Contents {
 fn client_verifier(file: &Store) -> Result<Arc<dyn ClientCertVerifier>, StoreError> {
     let verifier = Verifier::new(file)?;
     if verifier.has_skipped_any() {
-        return Err(file.error("a certificate cannot serve as an authority"));
+        return Err(file.error("a certificate is malformed"));
     }
     Ok(Arc::new(verifier))
+}
+
+/// A date before 1970 appears as that year's start.
+fn rfc3339(date: ASN1Time) -> String {
+    let seconds = date
+        .timestamp()
+        .clamp(0, LAST_SECOND_OF_9999)
+        .unsigned_abs();
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
 }
 
 impl TlsFiles {
@@ -136,14 +151,14 @@ impl Tls {
     }
 
     fn warn_of_dates(&mut self, listener: &str) {
-        let mut certificates = self.chain.iter().filter_map(|it| Certificate::parse(it));
+        let mut certificates = self.chain.iter().filter_map(|it| certificate::parse(it));
         let invalid = certificates.find(|it| check_dates(it, UnixTime::now()).is_err());
         let warning = invalid.map(|it| {
             format!(
                 "{}: a certificate is valid only from {} to {}, so clients will refuse it",
                 self.files.cert.display(),
-                it.not_before,
-                it.not_after
+                rfc3339(it.validity.not_before),
+                rfc3339(it.validity.not_after)
             )
         });
         if let Some(text) = warning.clone().filter(|_| warning != self.warning) {

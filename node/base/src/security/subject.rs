@@ -3,8 +3,8 @@
 //! The subject follows Java's `X500Principal.getName`, so that ACLs and mapping rules written for Kafka still match.
 //! The crate `der` cannot do this job: it refuses string types and OIDs that Java accepts.
 
-use super::certificate::Certificate;
-use super::der::{elements, Element};
+use super::certificate;
+use super::der::{elements, first_element, Element};
 
 const OBJECT_IDENTIFIER: u8 = 0x06;
 const UTF8_STRING: u8 = 0x0c;
@@ -96,14 +96,18 @@ fn distinguished_name(name: Element<'_>) -> Option<String> {
     Some(parts.collect::<Option<Vec<_>>>()?.join(","))
 }
 
+fn name_in(der: &[u8]) -> Option<Element<'_>> {
+    first_element(certificate::parse(der)?.tbs_certificate.subject.as_raw())
+}
+
 /// The subject of a certificate in DER, or `None` if it is malformed.
 pub fn subject(certificate: &[u8]) -> Option<String> {
-    distinguished_name(Certificate::parse(certificate)?.subject)
+    distinguished_name(name_in(certificate)?)
 }
 
 /// Whether a CN of the certificate's subject is this host name.
 pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
-    let parts = Certificate::parse(certificate).and_then(|it| elements(it.subject.value));
+    let parts = name_in(certificate).and_then(|it| elements(it.value));
     let pairs = parts
         .iter()
         .flatten()
@@ -118,7 +122,6 @@ pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
 mod tests {
     use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 
-    use super::super::der::first_element;
     use super::*;
 
     #[test]

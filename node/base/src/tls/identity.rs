@@ -7,14 +7,14 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use super::errors::{KEY_TYPES, NEW_KEY};
 use crate::config::store::{provider, Store, StoreError};
-use crate::security::certificate::Certificate;
+use crate::security::certificate;
 use crate::security::der::{elements, encoded, first_element, SEQUENCE};
 
 /// The tag of the optional public point in an EC private key (RFC 5915).
 const PUBLIC_POINT: u8 = 0xa1;
 
 /// Java stores an EC key without its public point, which ring needs. The certificate has it, and ring checks that it fits.
-fn with_public_point(key: &PrivateKeyDer, own: &Certificate) -> Option<PrivateKeyDer<'static>> {
+fn with_public_point(key: &PrivateKeyDer, public_key: &[u8]) -> Option<PrivateKeyDer<'static>> {
     let fields = |der| elements(first_element(der)?.value);
     let ec_key = match key {
         PrivateKeyDer::Pkcs8(it) => fields(it.secret_pkcs8_der())?.get(2)?.value,
@@ -23,10 +23,7 @@ fn with_public_point(key: &PrivateKeyDer, own: &Certificate) -> Option<PrivateKe
     let [version, scalar, ..] = fields(ec_key)?[..] else {
         return None;
     };
-    let point = encoded(
-        PUBLIC_POINT,
-        elements(own.public_key.value)?.get(1)?.encoded,
-    );
+    let point = encoded(PUBLIC_POINT, fields(public_key)?.get(1)?.encoded);
     let completed = [version.encoded, scalar.encoded, &point].concat();
     Some(PrivateKeyDer::Sec1(encoded(SEQUENCE, &completed).into()))
 }
@@ -34,17 +31,18 @@ fn with_public_point(key: &PrivateKeyDer, own: &Certificate) -> Option<PrivateKe
 /// Checks that the key is that of the first certificate. The same check of rustls refuses X.509 version 1.
 pub fn load(chain_file: &Store, key_file: &Store) -> Result<Arc<SingleCertAndKey>, StoreError> {
     let chain = chain_file.certificates()?;
-    let own = Certificate::parse(&chain[0])
+    let public_key = certificate::parse(&chain[0])
+        .map(|it| it.tbs_certificate.subject_pki.raw)
         .ok_or_else(|| chain_file.error("the first certificate is malformed"))?;
     let key = key_file.key()?;
     let load = |key| provider().key_provider.load_private_key(key).ok();
-    let signer = load(key.clone_key()).or_else(|| load(with_public_point(&key, &own)?));
+    let signer = load(key.clone_key()).or_else(|| load(with_public_point(&key, public_key)?));
     let signer = signer.ok_or_else(|| {
         key_file.error(&format!(
             "the key must be that of the certificate, and {KEY_TYPES}; {NEW_KEY}"
         ))
     })?;
-    if signer.public_key().as_deref() != Some(own.public_key.encoded) {
+    if signer.public_key().as_deref() != Some(public_key) {
         return Err(key_file.error(&format!(
             "the key is not the key of the first certificate in {}",
             chain_file.path().display()

@@ -9,11 +9,12 @@ use rustls::{
 };
 use seedlog_core::secret::Secret;
 
+use super::chain::check_dates;
 use super::errors::describe;
 use super::identity;
-use super::verifier::{check_dates, Verifier};
+use super::verifier::Verifier;
 use crate::config::store::{provider, Passwords, Store};
-use crate::security::certificate::Certificate;
+use crate::security::certificate;
 
 fn sample(name: &str) -> Store {
     sample_with(name, &["other", "secret"])
@@ -162,7 +163,7 @@ fn a_server_also_needs_the_name_of_its_host() {
 #[test]
 fn a_certificate_is_not_valid_before_its_start() {
     let chain = sample("v1").certificates().expect("read");
-    let certificate = Certificate::parse(&chain[0]).expect("parsed");
+    let certificate = certificate::parse(&chain[0]).expect("parsed");
     assert_eq!(
         check_dates(&certificate, UnixTime::since_unix_epoch(Default::default())),
         Err(CertificateError::NotValidYet)

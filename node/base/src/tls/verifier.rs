@@ -1,112 +1,111 @@
 //! Verifies the certificate of a client or a server.
 //!
-//! webpki decides, except for two kinds that it refuses and that Kafka takes:
+//! webpki builds and verifies the path to a trusted certificate, and `chain.rs` adds the checks that webpki leaves out.
+//! webpki cannot decide on two kinds that Kafka takes:
 //!
 //! - A certificate that is itself in the trusted file needs no authority, and may be marked as one.
 //! - A client's certificate of X.509 version 1 has no extensions. It needs the signature of an authority in that file.
 //!
 //! Their dates, purpose and host name are still checked, and the peer must still prove that it has the key.
 
+use std::cell::Cell;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_name, WantsClientCert, WebPkiServerVerifier};
-use rustls::crypto::{verify_tls13_signature_with_raw_key, WebPkiSupportedAlgorithms};
-use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::client::{verify_server_name, WantsClientCert};
+use rustls::crypto::{
+    verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
+    WebPkiSupportedAlgorithms,
+};
+use rustls::pki_types::{
+    CertificateDer, ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime,
+};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error,
-    RootCertStore, SignatureScheme,
+    SignatureScheme,
 };
+use webpki::{anchor_from_trusted_cert, EndEntityCert, RawPublicKeyEntity, VerifiedPath};
+use x509_parser::oid_registry::OID_X509_EXT_SUBJECT_ALT_NAME;
+use x509_parser::prelude::X509Certificate;
 
-use super::errors::Refusal;
+use super::chain::{self, check_dates, Purpose};
+use super::errors::{of_webpki, Refusal};
 use crate::config::store::{provider, Store, StoreError};
-use crate::security::certificate::Certificate;
+use crate::security::certificate::{self, is_version_1};
 use crate::security::der::{elements, first_element};
 use crate::security::subject::has_common_name;
-
-const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 0x11];
-const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
-const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
-const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 
 /// Trusts the certificates of one file.
 #[derive(Debug)]
 pub struct Verifier {
     trusted: Vec<CertificateDer<'static>>,
-    roots: Arc<RootCertStore>,
-    clients: Arc<dyn ClientCertVerifier>,
-    servers: Arc<WebPkiServerVerifier>,
+    /// The same certificates in the same order. Those that are no authorities are here too, so that the refusal of what
+    /// they have signed can name the cause.
+    anchors: Vec<TrustAnchor<'static>>,
+    /// The subjects by which a client chooses its certificate.
+    hints: Vec<DistinguishedName>,
+    has_skipped_any: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// Fails outside the certificate's validity.
-pub fn check_dates(certificate: &Certificate, now: UnixTime) -> Result<(), CertificateError> {
-    let now = UNIX_EPOCH + Duration::from_secs(now.as_secs());
-    match humantime::format_rfc3339_seconds(now).to_string() {
-        now if now < certificate.not_before => Err(CertificateError::NotValidYet),
-        now if now > certificate.not_after => Err(CertificateError::Expired),
-        _ => Ok(()),
-    }
+fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateError> {
+    certificate::parse(der).ok_or(CertificateError::BadEncoding)
 }
 
-fn version_1(der: &[u8]) -> Option<Certificate<'_>> {
-    Certificate::parse(der).filter(|it| it.is_version_1)
+fn version_1(der: &[u8]) -> Option<X509Certificate<'_>> {
+    certificate::parse(der).filter(is_version_1)
 }
 
-/// `public_key` is the content of a SubjectPublicKeyInfo.
 fn has_signed(
+    signer: &X509Certificate,
     algorithm: &dyn SignatureVerificationAlgorithm,
-    public_key: &[u8],
     message: &[u8],
     signature: &[u8],
 ) -> bool {
-    let Some(&[key_type, bits]) = elements(public_key).as_deref() else {
-        return false;
-    };
-    let [0, key @ ..] = bits.value else {
-        return false;
-    };
-    *algorithm.public_key_alg_id() == *key_type.value
-        && algorithm.verify_signature(key, message, signature).is_ok()
+    RawPublicKeyEntity::try_from(&signer.subject_pki.raw.into())
+        .is_ok_and(|key| key.verify_signature(algorithm, message, signature).is_ok())
 }
 
 /// Checks a certificate that is itself in the trusted file.
-fn check_trusted(der: &CertificateDer, purpose: &[u8], now: UnixTime) -> Result<(), Error> {
-    let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
-    if !certificate.is_version_1 {
+fn check_trusted(der: &CertificateDer, purpose: Purpose, now: UnixTime) -> Result<(), Error> {
+    let certificate = parse(der)?;
+    if !is_version_1(&certificate) {
         // This refuses unknown critical extensions.
         ParsedCertificate::try_from(der)?;
     }
     check_dates(&certificate, now)?;
-    if let Some(usage) = certificate.extension(EXTENDED_KEY_USAGE) {
-        let purposes = first_element(usage).and_then(|it| elements(it.value));
-        if !purposes.iter().flatten().any(|it| it.value == purpose) {
-            return Err(CertificateError::InvalidPurpose.into());
-        }
-    }
-    Ok(())
+    Ok(purpose.check_extended_key_usage(&certificate)?)
 }
 
 impl Verifier {
     /// Skips the file's malformed certificates.
     pub fn new(file: &Store) -> Result<Verifier, StoreError> {
-        let roots = Arc::new(file.roots()?);
-        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
-        let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider());
-        Ok(Verifier {
-            trusted: file.trusted()?,
-            roots,
-            clients: clients.build().expect("there is a root"),
-            servers: servers.build().expect("there is a root"),
+        Verifier::trusting(file.trusted()?)
+            .ok_or_else(|| file.error("the file has no valid certificate"))
+    }
+
+    pub(super) fn trusting(all: Vec<CertificateDer<'static>>) -> Option<Verifier> {
+        let count = all.len();
+        let valid = all.into_iter().filter_map(|der| {
+            certificate::parse(&der)?;
+            let anchor = anchor_from_trusted_cert(&der).ok()?.to_owned();
+            Some((der, anchor))
+        });
+        let (trusted, anchors): (Vec<_>, Vec<_>) = valid.unzip();
+        let subjects = anchors.iter().map(|it| &it.subject);
+        (!trusted.is_empty()).then_some(Verifier {
+            hints: Vec::from_iter(subjects.map(|it| DistinguishedName::in_sequence(it))),
+            has_skipped_any: trusted.len() < count,
+            trusted,
+            anchors,
             algorithms: provider().signature_verification_algorithms,
         })
     }
 
     pub fn has_skipped_any(&self) -> bool {
-        self.roots.len() < self.trusted.len()
+        self.has_skipped_any
     }
 
     /// Begins the config of a client that verifies its servers in this way.
@@ -118,22 +117,73 @@ impl Verifier {
             .with_custom_certificate_verifier(Arc::new(self))
     }
 
-    /// Only webpki can check name constraints, so an authority that has some does not count.
-    fn is_signed_by_root(&self, certificate: &Certificate) -> bool {
-        let roots = self.roots.roots.iter();
-        let mut issuers =
-            roots.filter(|it| *it.subject == *certificate.issuer && it.name_constraints.is_none());
-        issuers.any(|issuer| {
-            self.algorithms.all.iter().any(|it| {
-                *it.signature_alg_id() == *certificate.signature_algorithm
-                    && has_signed(
-                        *it,
-                        &issuer.subject_public_key_info,
-                        certificate.signed,
-                        certificate.signature,
-                    )
+    /// Checks a path that webpki has verified.
+    fn check_path(&self, path: &VerifiedPath, purpose: Purpose) -> Result<(), Error> {
+        // Two trusted certificates may have the same subject and key, and differ in their extensions.
+        let at = (self.anchors.iter()).position(|it| std::ptr::eq(it, path.anchor()));
+        let root = parse(&self.trusted[at.expect("webpki returns one of the anchors")])?;
+        let own = path.end_entity().der();
+        let intermediates = Vec::from_iter(path.intermediate_certificates().map(|it| it.der()));
+        let intermediates: Result<Vec<_>, _> = intermediates.iter().map(|it| parse(it)).collect();
+        chain::check(&parse(&own)?, &intermediates?, &root, purpose)
+    }
+
+    /// Verifies a certificate of version 3 that is not itself trusted.
+    fn verify_chain(
+        &self,
+        own: &CertificateDer,
+        intermediates: &[CertificateDer],
+        purpose: Purpose,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        // After a refusal webpki tries other paths. Its own errors cannot carry the cause.
+        let refusal = Cell::new(None);
+        let check_path = |path: &VerifiedPath| {
+            self.check_path(path, purpose).map_err(|error| {
+                refusal.set(Some(error));
+                webpki::Error::UnknownIssuer
             })
-        })
+        };
+        let own = EndEntityCert::try_from(own).map_err(of_webpki)?;
+        own.verify_for_usage(
+            self.algorithms.all,
+            &self.anchors,
+            intermediates,
+            now,
+            purpose.extended_key_usage(),
+            None,
+            Some(&check_path),
+        )
+        .map(drop)
+        .map_err(|error| refusal.take().unwrap_or_else(|| of_webpki(error)))
+    }
+
+    fn has_issued(&self, issuer: &X509Certificate, own: &X509Certificate) -> bool {
+        // The parser does not keep the bytes of the algorithm, by which rustls names it.
+        let fields = first_element(own.as_raw()).and_then(|it| elements(it.value));
+        let Some(&[signed, algorithm, signature]) = fields.as_deref() else {
+            return false;
+        };
+        let [0, signature @ ..] = signature.value else {
+            return false;
+        };
+        let mut algorithms = self.algorithms.all.iter();
+        issuer.subject.as_raw() == own.issuer.as_raw()
+            && algorithms.any(|it| {
+                *it.signature_alg_id() == *algorithm.value
+                    && has_signed(issuer, *it, signed.encoded, signature)
+            })
+    }
+
+    /// Only webpki can check name constraints, so an authority that has some does not count.
+    fn verify_version_1(&self, own: &X509Certificate, now: UnixTime) -> Result<(), Error> {
+        let each = self.trusted.iter().zip(&self.anchors);
+        let unconstrained = each.filter(|(_, anchor)| anchor.name_constraints.is_none());
+        let mut issuers = unconstrained.filter_map(|(der, _)| certificate::parse(der));
+        if !issuers.any(|it| chain::is_authority(&it) && self.has_issued(&it, own)) {
+            return Err(Refusal::Version1.into());
+        }
+        Ok(check_dates(own, now)?)
     }
 }
 
@@ -143,25 +193,23 @@ impl ServerCertVerifier for Verifier {
         own: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         host: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let lacks_names =
-            Certificate::parse(own).is_some_and(|it| it.extension(SUBJECT_ALT_NAME).is_none());
-        if !self.trusted.contains(own) {
+        let has_names =
+            (parse(own)?.iter_extensions()).any(|it| it.oid == OID_X509_EXT_SUBJECT_ALT_NAME);
+        if self.trusted.contains(own) {
+            check_trusted(own, Purpose::Server, now)?;
+        } else if has_names {
+            self.verify_chain(own, intermediates, Purpose::Server, now)?;
+        } else {
             // An authority also signs users, and one of them may be named like a host.
-            if lacks_names {
-                return Err(Refusal::NoHostName.into());
-            }
-            return self
-                .servers
-                .verify_server_cert(own, intermediates, host, ocsp, now);
-        }
-        check_trusted(own, SERVER_AUTH, now)?;
-        if !lacks_names {
-            verify_server_name(&own.try_into()?, host)?;
-        } else if !has_common_name(own, &host.to_str()) {
             return Err(Refusal::NoHostName.into());
+        }
+        match host {
+            _ if has_names => verify_server_name(&own.try_into()?, host)?,
+            ServerName::DnsName(name) if has_common_name(own, name.as_ref()) => {}
+            _ => return Err(Refusal::NoHostName.into()),
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -173,7 +221,7 @@ impl ServerCertVerifier for Verifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let Some(own) = version_1(own) else {
-            return self.servers.verify_tls12_signature(message, own, signed);
+            return verify_tls12_signature(message, own, signed, &self.algorithms);
         };
         let mut of_scheme = self
             .algorithms
@@ -181,7 +229,7 @@ impl ServerCertVerifier for Verifier {
             .iter()
             .filter(|(scheme, _)| *scheme == signed.scheme)
             .flat_map(|(_, algorithms)| *algorithms);
-        if !of_scheme.any(|it| has_signed(*it, own.public_key.value, message, signed.signature())) {
+        if !of_scheme.any(|it| has_signed(&own, *it, message, signed.signature())) {
             return Err(CertificateError::BadSignature.into());
         }
         Ok(HandshakeSignatureValid::assertion())
@@ -194,11 +242,11 @@ impl ServerCertVerifier for Verifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let Some(own) = version_1(own) else {
-            return self.servers.verify_tls13_signature(message, own, signed);
+            return verify_tls13_signature(message, own, signed, &self.algorithms);
         };
         verify_tls13_signature_with_raw_key(
             message,
-            &own.public_key.encoded.into(),
+            &own.subject_pki.raw.into(),
             signed,
             &self.algorithms,
         )
@@ -211,7 +259,7 @@ impl ServerCertVerifier for Verifier {
 
 impl ClientCertVerifier for Verifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.clients.root_hint_subjects()
+        &self.hints
     }
 
     fn verify_client_cert(
@@ -221,10 +269,9 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         match version_1(own) {
-            _ if self.trusted.contains(own) => check_trusted(own, CLIENT_AUTH, now)?,
-            Some(own) if self.is_signed_by_root(&own) => check_dates(&own, now)?,
-            Some(_) => return Err(Refusal::Version1.into()),
-            None => return self.clients.verify_client_cert(own, intermediates, now),
+            _ if self.trusted.contains(own) => check_trusted(own, Purpose::Client, now)?,
+            Some(own) => self.verify_version_1(&own, now)?,
+            None => self.verify_chain(own, intermediates, Purpose::Client, now)?,
         }
         Ok(ClientCertVerified::assertion())
     }

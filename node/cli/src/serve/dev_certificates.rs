@@ -8,9 +8,9 @@ use rcgen::{
     KeyUsagePurpose,
 };
 use rustls::client::danger::ServerCertVerifier;
-use rustls::client::WebPkiServerVerifier;
 use rustls::pki_types::{ServerName, UnixTime};
-use seedlog_base::config::store::{provider, Store, StoreError};
+use seedlog_base::config::store::{Store, StoreError};
+use seedlog_base::tls::verifier::Verifier;
 
 use super::dev_files::DevFiles;
 use crate::error::CommandError;
@@ -43,10 +43,8 @@ fn unusable(error: StoreError) -> CommandError {
 
 /// Whether a client would accept the broker's certificate from now until the next renewal.
 fn is_current(files: &DevFiles, now: Duration) -> Result<bool, StoreError> {
-    let roots = Store::read("the authority", &files.path(AUTHORITY))?.roots()?;
+    let verifier = Verifier::new(&Store::read("the authority", &files.path(AUTHORITY))?)?;
     let chain = Store::read("the certificate", &files.path(BROKER))?.certificates()?;
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
-    let verifier = verifier.expect("there is a root");
     let host = ServerName::try_from(HOSTS[0]).expect("an address");
     let times = [now, now + DAY * RENEWAL_DAYS].map(UnixTime::since_unix_epoch);
     let is_valid = |at| {

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::UNIX_EPOCH;
 
 use rustls::pki_types::CertificateDer;
 use seedlog_base::logging::audit_file;
-use seedlog_base::security::certificate::Certificate;
+use seedlog_base::security::certificate;
 use seedlog_core::contract::AuditEvent;
 use tokio::sync::watch;
 
@@ -23,9 +22,9 @@ pub struct SecurityMetrics {
     would_deny: AtomicU64,
 }
 
-fn expiry(certificate: &[u8]) -> Option<u64> {
-    let time = humantime::parse_rfc3339(&Certificate::parse(certificate)?.not_after).ok()?;
-    Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
+fn expiry(der: &[u8]) -> Option<u64> {
+    let not_after = certificate::parse(der)?.validity.not_after;
+    not_after.timestamp().try_into().ok()
 }
 
 impl SecurityMetrics {
