@@ -84,7 +84,8 @@ OLD_GUEST = client("", ROOT, "CN=guest")
 CONSTRAINED = intermediate(CA + SHOP)
 
 ALGORITHMS = "P-521, RSA below 2048 bits, SHA-1, or ECDSA with SHA-512"
-TRUSTED_ROOT = "A trusted authority that has expired, or whose path length, extendedKeyUsage or critical extension forbids the chain"
+TRUSTED_ROOT = ("A trusted authority that has expired, or whose path length, extendedKeyUsage or critical extension "
+                "forbids the chain")
 KEY_USAGE = "A keyUsage with only keyAgreement, or in a broker's certificate only keyEncipherment"
 UNFIT = "A certificate that is itself trusted, and has expired or is for another purpose"
 VERSION_1 = "Version 1 below an intermediate that is not in the trusted file"
@@ -195,7 +196,8 @@ EXTENSIONS = [
          "A subject outside the constraints of a trusted authority"),
     Case("version 1 of a root with constraints", client("", root(CA + SHOP)), NOT_SEEDLOG,
          "Version 1 below name constraints"),
-    Case("constraints on subjects", client(LEAF, intermediate(CA + "nameConstraints=permitted;dirName:own\n[own]\nCN=alice")),
+    Case("constraints on subjects",
+         client(LEAF, intermediate(CA + "nameConstraints=permitted;dirName:own\n[own]\nCN=alice")),
          NOT_SEEDLOG, "Name constraints of the type directoryName"),
 ]
 

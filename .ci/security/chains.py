@@ -119,7 +119,8 @@ def is_served(handshake: Handshake, port: int, is_http: bool, version: ssl.TLSVe
 def command_connects(broker: Broker, handshake: Handshake, files: Files) -> bool:
     config = files.write(f"security.protocol=SSL\nssl.truststore.location={handshake.client_trusts}\n"
                          f"ssl.keystore.location={handshake.client}\n")
-    done = attempt([broker.binary, "topic", "ls", "-b", f"{handshake.host}:{broker.port}", f"--command-config={config}"])
+    address = f"{handshake.host}:{broker.port}"
+    done = attempt([broker.binary, "topic", "ls", "-b", address, f"--command-config={config}"])
     assert done.returncode == 0 or "invalid peer certificate" in done.stderr, done.stderr
     return done.returncode == 0
 
