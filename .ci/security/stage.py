@@ -1,6 +1,7 @@
 """Runs the parts of the stage. Usage: stage.py SEEDLOG [--short | PART...]"""
 from functools import partial
 
+import broker_keys
 import chains
 import flood
 import logins
@@ -13,7 +14,7 @@ from harness.parts import Parts, run_parts
 PARTS: Parts = {
     "rights": rights.compare, "tools": tools.manage, "clients": logins.round_trips,
     "reauthentication": logins.reauthenticate, "refusals": refusals.refuse, "flood": flood.flood,
-    "chains": chains.compare, "migration": securing.migrate,
+    "chains": chains.compare, "keys": broker_keys.compare, "migration": securing.migrate,
 }
 SHORT: Parts = {
     "clients": partial(logins.round_trips, clients=logins.PYTHON_CLIENTS), "denials": logins.denials,

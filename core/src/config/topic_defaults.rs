@@ -19,6 +19,7 @@ pub struct TopicDefaults {
     message_max_bytes: Option<i64>,
     min_isr: Option<i64>,
     replication_factor: Option<i64>,
+    initial_configs: &'static [(String, String)],
 }
 
 impl TopicDefaults {
@@ -33,6 +34,7 @@ impl TopicDefaults {
         message_max_bytes: None,
         min_isr: None,
         replication_factor: None,
+        initial_configs: &[],
     };
 
     /// The name, default and meaning of each setting.
@@ -73,6 +75,22 @@ impl TopicDefaults {
             }
         }
         Ok(self)
+    }
+
+    /// Returns these defaults with further configs for all brokers, by name and value. Only a new cluster takes them,
+    /// and only those that [`crate::metadata::check_cluster_configs`] accepts.
+    pub fn with_initial_configs(
+        self,
+        initial_configs: &'static [(String, String)],
+    ) -> TopicDefaults {
+        TopicDefaults {
+            initial_configs,
+            ..self
+        }
+    }
+
+    pub(crate) fn initial_configs(&self) -> &'static [(String, String)] {
+        self.initial_configs
     }
 
     /// Returns the values to write into the metadata, sorted by their config names there.

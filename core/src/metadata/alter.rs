@@ -43,6 +43,16 @@ pub(super) fn entries(set: &Set) -> Vec<ConfigEntry> {
         .collect()
 }
 
+/// Validates the configs of a topic as far as they do not depend on the cluster.
+pub(super) fn parse_topic(set: &Set) -> Result<TopicConfig, Refusal> {
+    let mut effective = TopicConfig::default();
+    for (name, value) in set {
+        effective.set_new(name, value).map_err(invalid_config)?;
+    }
+    TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid_config)?;
+    Ok(effective)
+}
+
 /// Validates the complete configs of a topic. Adds `cleanup.policy=compact` for a coordinator's topic, which needs it.
 pub(super) fn check_topic(
     image: &Image,
@@ -58,11 +68,7 @@ pub(super) fn check_topic(
             )));
         }
     }
-    let mut effective = TopicConfig::default();
-    for (name, value) in &*set {
-        effective.set_new(name, value).map_err(invalid_config)?;
-    }
-    TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid_config)?;
+    let effective = parse_topic(set)?;
     if set.contains_key("max.message.bytes") {
         let bytes = effective.max_message_bytes.unsigned_abs();
         check_batch_size("max.message.bytes", bytes, config.journal_max_bytes)
@@ -103,8 +109,8 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
     })
 }
 
-/// Validates the complete configs for all brokers.
-fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
+/// Returns the defaults for topics among the configs for all brokers, under the names that topics have for them.
+pub(super) fn defaults_for_topics<'a>(set: &Set<'a>) -> Result<Set<'a>, Refusal> {
     let is_of_topics = |name| {
         !is_rate(name) && !balancing::is_of_cluster(name) && NumericConfig::named(name).is_none()
     };
@@ -117,7 +123,12 @@ fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusa
         };
         Err(invalid_request(why))
     });
-    check_topic(image, config, "", &mut of_topics.collect::<Result<_, _>>()?)
+    of_topics.collect()
+}
+
+/// Validates the complete configs for all brokers.
+pub(super) fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
+    check_topic(image, config, "", &mut defaults_for_topics(set)?)
 }
 
 /// Validates the complete configs for one broker.

@@ -50,6 +50,7 @@ pub fn begin_epoch<'a>(
         }));
     }
     records.extend(super::defaults::store_settings(config, image));
+    records.extend(super::initial_configs::store(config, image, &records));
     records
 }
 

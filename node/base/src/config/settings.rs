@@ -95,7 +95,7 @@ pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
     };
     format!(
         "this broker is configured with {name}={wanted}, but the cluster's value {in_force} applies; change it for \
-         all brokers with {command}"
+         all brokers with `seedlog cluster config set {name}={wanted}`, or with {command}"
     )
 }
 
@@ -163,6 +163,14 @@ impl BrokerSettings {
             _ => self.settings = self.settings.with(name, value).map_err(invalid)?,
         }
         Ok(())
+    }
+
+    /// Adds the configs for all brokers that a new cluster starts with.
+    pub fn with_initial_configs(mut self, configs: Vec<(String, String)>) -> BrokerSettings {
+        // The core's settings are `Copy`, and a process reads its config once.
+        let defaults = &mut self.settings.topic_defaults;
+        *defaults = defaults.with_initial_configs(configs.leak());
+        self
     }
 
     /// `max.connections`.

@@ -1,4 +1,4 @@
-//! Translates Kafka's `server.properties` into flags and settings.
+//! Translates Kafka's `server.properties` into flags, settings and the configs of a new cluster.
 //!
 //! Keys that Seedlog does not have produce a warning. A key that would expose or delete data if it were ignored fails
 //! the start.
@@ -6,6 +6,7 @@
 use seedlog_base::config::suggest::closest;
 
 use super::error::ArgumentError;
+use super::kafka_cluster_configs;
 use super::kafka_keys::File;
 use super::kafka_listeners::{endpoints, is_loopback, items, Listeners};
 use super::kafka_security::{self, secure_peers, Protocol};
@@ -51,6 +52,7 @@ pub fn read(path: &str, text: &str) -> Result<Source, ArgumentError> {
             file.source.push(Key::Setting(it.key), it.value, origin);
         }
     }
+    kafka_cluster_configs::take(&mut file)?;
     file.list_the_rest()?;
     Ok(file.source)
 }

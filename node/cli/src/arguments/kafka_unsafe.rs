@@ -121,8 +121,6 @@ fn security_danger(key: &str, value: &str) -> Option<&'static str> {
 
 /// Returns the reason why ignoring this property would expose or delete data, if it would.
 pub fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
-    let is_above = |default| value.parse().is_ok_and(|it: i64| it > default);
-    let compaction = "compaction would remove records earlier; set the config on the topics";
     match &key[..] {
         // An empty value turns the feature off.
         _ if value.is_empty() => None,
@@ -143,8 +141,6 @@ pub fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
         "log.cleaner.enable" => value
             .eq_ignore_ascii_case("false")
             .then_some("Seedlog always compacts topics whose cleanup.policy says so"),
-        "log.cleaner.min.compaction.lag.ms" => is_above(0).then_some(compaction),
-        "log.cleaner.delete.retention.ms" => is_above(86_400_000).then_some(compaction),
         _ => None,
     }
 }

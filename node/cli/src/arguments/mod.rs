@@ -6,8 +6,11 @@
 pub mod error;
 pub mod file;
 pub mod jaas;
+mod kafka_cluster_configs;
 mod kafka_file;
 mod kafka_keys;
+#[cfg(test)]
+mod kafka_keys_tests;
 mod kafka_listeners;
 mod kafka_security;
 mod kafka_unsafe;
@@ -67,6 +70,8 @@ pub struct Arguments {
     pub warnings: Vec<String>,
     /// The passwords of stores and keys that the config file holds.
     pub tls_passwords: Vec<Secret>,
+    /// The configs for all brokers that the config file gives a new cluster.
+    pub cluster_configs: Vec<(String, String)>,
 }
 
 /// Returns the template that `config default` prints.
@@ -332,6 +337,7 @@ impl Arguments {
         if takes_settings {
             self.warnings.extend(source.warnings);
             self.tls_passwords.extend(source.tls_passwords);
+            self.cluster_configs.extend(source.cluster_configs);
             let (name, list) = (command.get_name(), foreign.join(", "));
             let warning =
                 format!("`seedlog {name}` does not have these flags of `start`; ignored: {list}");

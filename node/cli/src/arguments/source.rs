@@ -42,6 +42,8 @@ pub enum ListenerRule {
 pub struct Source {
     /// Of two entries with the same key, the later one counts.
     pub entries: Vec<Entry>,
+    /// The configs for all brokers that a new cluster starts with, by name and value.
+    pub cluster_configs: Vec<(String, String)>,
     /// Warnings about ignored keys and variables.
     pub warnings: Vec<String>,
     /// The passwords of stores and keys. No flag takes one, because other users can read a command line.

@@ -97,7 +97,8 @@ impl BrokerFlags {
         let fits = |it: BrokerSettings| it.check_journal(self.journal_max_bytes).map(|()| it);
         let settings = BrokerSettings::parse(&self.configs)
             .and_then(fits)
-            .unwrap_or_else(|error| arguments.refuse_setting(&error));
+            .unwrap_or_else(|error| arguments.refuse_setting(&error))
+            .with_initial_configs(arguments.cluster_configs.clone());
         self.security.open_audit_log()?;
         Ok(Options {
             tokens: self.security.tokens(&self.listeners)?,
