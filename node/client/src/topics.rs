@@ -39,6 +39,11 @@ pub fn describe_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, 
     })
 }
 
+/// Whether the metadata of one topic says that the client lacks this right (KIP-430). Old brokers do not say.
+pub fn is_denied(topic: &TopicMetadata, operation: AclOperation) -> bool {
+    topic.operations != OPERATIONS_OMITTED && topic.operations & (1 << operation.code()) == 0
+}
+
 /// Checks that the topic has not been recreated under the same name, because its offsets would then be meaningless.
 /// This protects fetches and commits on brokers without topic ids, and explains an unknown id to the user.
 pub fn check_topic_id(client: &mut Client, topic: &TopicRef) -> Result<(), ClientError> {

@@ -138,9 +138,9 @@ fn a_refused_move_changes_nothing() {
 }
 
 #[test]
-fn produce_names_the_right_that_it_lacks() {
+fn a_denial_names_the_right_and_changes_nothing() {
     let site = Site::new("slips-write");
-    let broker = started(dev(&site.0.join("data")).args(words("--secure --shards 1")));
+    let broker = started(dev_for_groups(&site.0.join("data")).args(words("--secure --shards 1")));
     let admin = site.0.join("data/secure/client.properties");
     let as_admin = |line: &str, input: &[u8]| {
         let login = admin.display().to_string();
@@ -175,4 +175,19 @@ fn produce_names_the_right_that_it_lacks() {
             "{error}"
         );
     }
+    as_admin("topic create hidden", b"");
+    as_admin(
+        "acl add --allow ann --topic hidden --operation describe",
+        b"",
+    );
+    as_admin("acl add --allow ann --group g --operation read", b"");
+    let mut command = seedlog();
+    let line = "group reset g --topic t --topic hidden --to end --execute --command-config ann -b";
+    command.args(words(line)).arg(&broker.address);
+    let error = failed(&output_of(command.current_dir(&site.0)));
+    assert_eq!(as_admin("group ls", b""), "");
+    assert!(
+        error.contains("topic hidden: not authorized: this needs the right READ"),
+        "{error}"
+    );
 }

@@ -68,7 +68,6 @@ pub fn reassign(
     let selected = cluster::select(all.clone(), &options.partitions)?;
     let moves = plan(client, options, &all, &selected)?;
     check_undamaged_replica_remains(client, &selected, &moves)?;
-    warn_of_single_replica(&options.replicas, &selected);
     if let Some(rate) = options.throttle {
         throttle(client, &selected, Some(rate))?;
     }
@@ -82,6 +81,7 @@ pub fn reassign(
         }
         return Err(refusal);
     }
+    warn_of_single_replica(&options.replicas, &selected);
     // A throttle left by an interrupted command would slow down every replica that catches up. Kafka's tool removes it
     // too.
     if options.cancel && cluster::targets(client)?.is_empty() {

@@ -8,8 +8,9 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::ClientError;
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{describe_partitions, offsets, EARLIEST, LATEST};
+use seedlog_client::topics::{describe_partitions, is_denied, offsets, EARLIEST, LATEST};
 use seedlog_client::{groups, queues};
+use seedlog_core::api::AclOperation;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::{Consumer, Offsets, TopicPartition};
 use serde_json::{json, Value};
@@ -65,6 +66,10 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
     } else {
         groups::committed_by(client, name)?
     };
+    // Old clients may commit without a group id. Otherwise an empty one is an unset variable of a script.
+    if name.is_empty() && committed.is_empty() {
+        return Err(CommandError::Flags("the group id is empty"));
+    }
     let topics: BTreeSet<&String> = if options.topics.is_empty() {
         committed.keys().map(|it| &it.topic).collect()
     } else {
@@ -170,6 +175,15 @@ fn plan(
     committed: &Offsets,
 ) -> Result<BTreeMap<i32, i64>, ClientError> {
     let topic = describe_partitions(client, name, options.partition)?;
+    // A coordinator that denies one of several topics still resets the others.
+    if options.execute && is_denied(&topic, AclOperation::Read) {
+        let why = Some("not authorized: this needs the right READ on the topic");
+        return Err(ClientError::broker(
+            ErrorCode::TopicAuthorizationFailed,
+            &format!("topic {name}"),
+            why,
+        ));
+    }
     let ends = offsets(client, &topic, LATEST)?;
     if let Some(position) = options.to {
         return position.offsets(client, &topic, &ends);

@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 
 use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{describe_topic, topic_configs};
-use seedlog_core::api::{AclOperation, OPERATIONS_OMITTED};
+use seedlog_client::topics::{describe_topic, is_denied, topic_configs};
+use seedlog_core::api::AclOperation;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::proxy::size_bound;
 use seedlog_net::records;
@@ -40,8 +40,7 @@ impl Rules {
         let described = describe_topic(client, topic)?;
         let partitions = described.partitions.len().max(1) as u32;
         // A producer's usual rights lack this one, and the attempt would show in the audit log.
-        let may_describe = described.operations == OPERATIONS_OMITTED
-            || described.operations & (1 << AclOperation::DescribeConfigs.code()) != 0;
+        let may_describe = !is_denied(&described, AclOperation::DescribeConfigs);
         let configs = may_describe
             .then(|| topic_configs(client, topic).ok())
             .flatten()

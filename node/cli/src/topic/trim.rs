@@ -51,6 +51,12 @@ fn trim_one(
     output: Output,
 ) -> Result<(), CommandError> {
     let topic = describe_partitions(client, name, options.partition)?;
+    if topic.is_internal {
+        // The broker's own refusal calls the name invalid.
+        return Err(CommandError::failed(format!(
+            "topic {name} is internal, so it cannot be trimmed"
+        )));
+    }
     let before = offsets(client, &topic, EARLIEST)?;
     let ends = offsets(client, &topic, LATEST)?;
     let after = options.to.offsets(client, &topic, &ends)?;

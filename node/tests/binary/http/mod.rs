@@ -9,5 +9,6 @@ mod produce;
 mod queues;
 mod rights;
 mod search;
+mod slips;
 mod tail;
 mod web;
