@@ -3,9 +3,10 @@
 use bytes::Bytes;
 
 use super::clock::Clock;
-use super::loading::AppliedState;
+use super::loading::{AppliedState, LogSize};
 use super::rules::{Context, Decision, Ledger, Reads, Ticket};
 use crate::batch::{build_nullable, into_transactional, BatchSpec};
+use crate::format::ring::PAGE;
 use crate::ids::ProducerIdAndEpoch;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -84,8 +85,7 @@ pub struct Leading<L: Ledger> {
     applied: AppliedState<L>,
     soft: L::Soft,
     clock: Clock,
-    /// The bytes of the log since its start or its last snapshot.
-    bytes: u64,
+    size: LogSize,
     /// The expected bytes of a snapshot. The log needs more than twice as many before a snapshot is worth writing.
     snapshot_bytes: u64,
     /// See [`Ledger::needs_snapshot`].
@@ -95,14 +95,14 @@ pub struct Leading<L: Ledger> {
 }
 
 impl<L: Ledger> Leading<L> {
-    pub fn new(applied: AppliedState<L>, soft: L::Soft, bytes: u64, now: Instant) -> Self {
+    pub fn new(applied: AppliedState<L>, soft: L::Soft, size: LogSize, now: Instant) -> Self {
         let mut clock = Clock::new(now);
         clock.track_commits(applied.awaited(&Reads::All).is_some(), false);
         Leading {
             applied,
             soft,
             clock,
-            bytes,
+            size,
             snapshot_bytes: 0,
             needs_snapshot: false,
             snapshot: None,
@@ -179,15 +179,26 @@ impl<L: Ledger> Leading<L> {
 
     /// Proposes a snapshot if the log is large enough. If the caller drops it, the next one waits for the log to grow.
     pub fn snapshot(&mut self, turn: &Turn) -> Option<Proposal<L>> {
-        let least = turn.config.journal_max_bytes / 256;
+        self.snapshot_of(turn, self.size.bytes, turn.config.journal_max_bytes / 256)
+    }
+
+    /// [`Leading::snapshot`] for a log that may have to stay in its journal, where each batch takes a block and the page
+    /// that attests it. Without space for segments, only a snapshot frees those.
+    pub fn snapshot_for_journal(&mut self, turn: &Turn) -> Option<Proposal<L>> {
+        let bytes = self.size.bytes + 2 * PAGE * self.size.batches;
+        self.snapshot_of(turn, bytes, turn.config.journal_initial_bytes / 8)
+    }
+
+    /// Proposes a snapshot if `log_bytes` exceeds twice the snapshot's size by `least`.
+    fn snapshot_of(&mut self, turn: &Turn, log_bytes: u64, least: u64) -> Option<Proposal<L>> {
         let is_worthwhile =
-            |snapshot_bytes: u64| self.needs_snapshot || self.bytes > 2 * snapshot_bytes + least;
+            |snapshot_bytes: u64| self.needs_snapshot || log_bytes > 2 * snapshot_bytes + least;
         if self.snapshot.is_some() || !is_worthwhile(self.snapshot_bytes) {
             return None;
         }
         let records = L::snapshot(self.applied.hard(), turn);
         let proposal = Proposal {
-            batches: batches::<L>(&records, least / 4, turn),
+            batches: batches::<L>(&records, turn.config.journal_max_bytes / 1024, turn),
             decision: Decision {
                 records,
                 replies: Vec::new(),
@@ -196,7 +207,7 @@ impl<L: Ledger> Leading<L> {
             ticket: None,
         };
         let bytes = proposal.bytes() as u64;
-        self.snapshot_bytes = bytes.max(self.bytes / 2);
+        self.snapshot_bytes = bytes.max(log_bytes / 2);
         (bytes > 0 && is_worthwhile(bytes)).then_some(proposal)
     }
 
@@ -215,9 +226,12 @@ impl<L: Ledger> Leading<L> {
             self.clock.track_commits(true, false);
         }
         if is_change {
-            self.bytes += bytes
+            self.size.bytes += bytes;
+            self.size.batches += u64::from(end > from);
         } else {
-            (self.bytes, self.snapshot_bytes, self.snapshot) = (bytes, bytes, Some((from, end)))
+            self.size = LogSize { bytes, batches: 0 };
+            self.snapshot_bytes = bytes;
+            self.snapshot = Some((from, end));
         }
         let awaited = self.applied.awaited(&decision.reads);
         assert!(

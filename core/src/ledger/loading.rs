@@ -100,11 +100,18 @@ pub enum Progress {
     Done,
 }
 
+/// The size of a log since its start or its last snapshot.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogSize {
+    pub bytes: u64,
+    pub batches: u64,
+}
+
 /// A ledger that is being loaded. Errors name the file or directory and the reason.
 #[derive(Clone, Debug)]
 pub struct Loading<L: Ledger> {
     applied: AppliedState<L>,
-    bytes: u64,
+    size: LogSize,
     failures: u8,
     /// The value of [`Log::swaps`] when the load began.
     swaps: Option<u64>,
@@ -125,7 +132,7 @@ impl<L: Ledger> Loading<L> {
     pub fn unstarted() -> Self {
         Loading {
             applied: AppliedState::from(0),
-            bytes: 0,
+            size: LogSize::default(),
             failures: 0,
             swaps: None,
             is_committed_only: false,
@@ -151,9 +158,9 @@ impl<L: Ledger> Loading<L> {
         committed.map(|(_, records)| records).unwrap_or_default()
     }
 
-    /// Returns the loaded state, and the bytes of the log that were read.
-    pub fn finish(self) -> (AppliedState<L>, u64) {
-        (self.applied, self.bytes)
+    /// Returns the loaded state, and the size of the log that was read.
+    pub fn finish(self) -> (AppliedState<L>, LogSize) {
+        (self.applied, self.size)
     }
 
     /// Continues the load up to the log end offset: this leader commits what an earlier leader has left uncommitted.
@@ -178,7 +185,7 @@ impl<L: Ledger> Loading<L> {
         let log = replica.log();
         match log.below(end).read(self.applied.end, PIECE_BYTES, true) {
             Ok(ReadPlan::Empty) => Ok(Progress::Done),
-            Ok(ReadPlan::Records(_)) if planted!(log, ServeWhileLoading) && self.bytes > 0 => {
+            Ok(ReadPlan::Records(_)) if planted!(log, ServeWhileLoading) && self.size.bytes > 0 => {
                 Ok(Progress::Done)
             }
             Ok(ReadPlan::Records(pieces)) => self.take(replica, &pieces).map(|()| Progress::More),
@@ -239,8 +246,9 @@ impl<L: Ledger> Loading<L> {
             replica.high_watermark()
         };
         let mut rest = &bytes[..];
-        self.bytes += bytes.len() as u64;
+        self.size.bytes += bytes.len() as u64;
         while !rest.is_empty() {
+            self.size.batches += 1;
             let Some((records, end)) = Self::take_batch(&mut rest) else {
                 let dir = replica.log().dir();
                 let offset = self.applied.end;

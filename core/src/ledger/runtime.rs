@@ -279,11 +279,11 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             }
             Ok(Progress::Done) => {
                 let loaded = std::mem::replace(loading, Loading::new(replica.log()));
-                let (mut applied, bytes) = loaded.finish();
+                let (mut applied, size) = loaded.finish();
                 applied.commit(replica.high_watermark());
                 let soft = L::lead(applied.hard(), turn, self.draws.split());
                 coordinator.state =
-                    State::Leading(Leading::new(applied, soft, bytes, turn.now.mono));
+                    State::Leading(Leading::new(applied, soft, size, turn.now.mono));
                 self.events.push_back((id, Event::Loaded));
                 self.update_summaries(id);
             }
@@ -442,6 +442,18 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     pub fn snapshot(&mut self, turn: &Turn, id: PartitionId) -> Option<Proposal<L>> {
         match &mut self.coordinators.get_mut(&id)?.state {
             State::Leading(coordinator) => coordinator.snapshot(turn),
+            State::Loading(..) | State::Failed(_) => None,
+        }
+    }
+
+    /// See [`Leading::snapshot_for_journal`].
+    pub(crate) fn snapshot_for_journal(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+    ) -> Option<Proposal<L>> {
+        match &mut self.coordinators.get_mut(&id)?.state {
+            State::Leading(coordinator) => coordinator.snapshot_for_journal(turn),
             State::Loading(..) | State::Failed(_) => None,
         }
     }

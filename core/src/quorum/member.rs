@@ -212,6 +212,12 @@ impl Member {
         self.election.vote().voters.nodes == [self.state.me.node]
     }
 
+    /// Whether the metadata log of this node or of a running peer may be on a full disk.
+    pub fn has_unhealthy_node(&self) -> bool {
+        let mut statuses = self.election.statuses();
+        self.is_unhealthy || statuses.any(|(_, it, heard_at)| it.is_unfit && heard_at.is_some())
+    }
+
     fn is_only_node(&self, turn: &Turn) -> bool {
         turn.is_only_node() && self.status_recipients(turn).is_empty()
     }

@@ -142,6 +142,10 @@ impl MetadataShard {
                 None => break,
             }
         }
+        if self.member.as_ref().is_some_and(Member::has_unhealthy_node) {
+            let snapshot = self.controller.snapshot_for_journal(turn, METADATA);
+            self.append_snapshot(turn, storage, snapshot);
+        }
         let published = self.publisher.published();
         let responses = self.member.as_mut().map(|it| it.published(turn, published));
         for (caller, response) in responses.into_iter().flatten() {
@@ -190,6 +194,15 @@ impl MetadataShard {
             self.publisher.deleting(image.offset(), deleted);
         }
         let snapshot = self.controller.snapshot(turn, METADATA);
+        self.append_snapshot(turn, storage, snapshot);
+    }
+
+    fn append_snapshot(
+        &mut self,
+        turn: &Turn,
+        storage: &mut Storage,
+        snapshot: Option<Proposal<Controller>>,
+    ) {
         if let Some(snapshot) = snapshot.filter(|it| storage.has_space_for(it.bytes(), true)) {
             self.append(turn, storage, snapshot);
         }

@@ -33,7 +33,7 @@ pub(crate) use ask;
 
 pub struct Broker {
     driver: Driver,
-    starts: u8,
+    starts: u16,
     settings: Settings,
     limits: Limits,
 }
@@ -98,7 +98,7 @@ impl Broker {
                 limits: self.limits,
                 ..driver::config(shard, SHARDS)
             };
-            (config, [self.starts * 16 + shard as u8; 32])
+            (config, [(self.starts * 16 + shard) as u8; 32])
         }));
         assert!(self.is_ready());
     }

@@ -2,6 +2,7 @@
 
 use seedlog_core::api::*;
 use seedlog_core::contract::{Halt, Input};
+use seedlog_core::disk::{DiskError, DiskRequest};
 use seedlog_core::error_code::ErrorCode;
 
 use super::broker::{ask, fetch_of, Broker};
@@ -77,4 +78,38 @@ fn a_clean_stop_completes_the_admin_request_that_it_has_accepted() {
     assert_eq!(outcome(broker.wait(call)), ErrorCode::None);
     broker.pass(1_000);
     assert_eq!(broker.halts, [Halt::Clean, Halt::Clean, Halt::Clean]);
+}
+
+#[test]
+fn a_full_disk_survives_more_starts_than_the_metadata_journal_has_pages() {
+    let mut broker = Broker::start();
+    broker.create("t", 1, &[]);
+    let batch = broker.batch(&[None], b"kept");
+    broker.produce("t", 0, &batch);
+    broker.disk.full = true;
+    // The driver has reserved the space of the metadata log's checkpoint files. No other file can grow.
+    broker.hook_disk(|disk, request| match request {
+        DiskRequest::Write { file, offset, .. }
+            if !file.contains("metadata.checkpoints")
+                && disk
+                    .files
+                    .get(&**file)
+                    .is_none_or(|it| it.len() as u64 <= *offset) =>
+        {
+            Some(Err(DiskError::NoSpace))
+        }
+        _ => Some(disk.run(request.clone())),
+    });
+    let pages = broker.shards[0].config().journal_initial_bytes / 4096;
+    for start in 0..2 * pages {
+        broker.restart();
+        broker.pass(250);
+        let fetched = ask!(broker, Fetch, fetch_of("t", &[(0, 0)]));
+        assert_eq!(
+            fetched.topics[0].partitions[0].bytes(),
+            batch.len(),
+            "start {start}"
+        );
+    }
+    broker.remove("t");
 }

@@ -17,6 +17,9 @@ use tracing::Level;
 /// Mebibytes of journals that are read at once, unless memory is scarcer.
 const AT_ONCE_MIB: u64 = 128;
 
+/// What a checkpoint file of the metadata log may hold beyond the size at which the other file takes over.
+const CHECKPOINT_MARGIN: u64 = 256 << 10;
+
 /// Bounds the journals in memory during a start. A shard reads its journal whole, and a host may have 64 shards.
 #[derive(Clone, Debug)]
 pub struct JournalAdmission {
@@ -60,7 +63,7 @@ fn reserve(path: &Path) -> u64 {
     let allocate = || -> io::Result<()> {
         let file = OpenOptions::new().write(true).open(path)?;
         // A failed `fallocate` keeps what it got, which is all the free space of the disk.
-        if !holes_fit(&file)? {
+        if !holes_fit(&file, size)? {
             return Err(Errno::NOSPC.into());
         }
         let unshared = fallocate(&file, FallocateFlags::UNSHARE_RANGE, 0, size);
@@ -90,9 +93,31 @@ fn reserve(path: &Path) -> u64 {
     size
 }
 
-/// Whether the file system has room for the blocks that a sparse file lacks.
-fn holes_fit(file: &File) -> io::Result<bool> {
+/// Reserves the space of the metadata log's two checkpoint files, and changes neither their size nor their content.
+///
+/// Every start appends to that log. On a full disk only a snapshot frees its journal, and that takes a manifest.
+pub fn reserve_checkpoints(data_dir: &Path, journal_max_bytes: u64) {
+    let bytes = journal_max_bytes / 16 + CHECKPOINT_MARGIN;
+    let allocate = |name: &str| -> io::Result<()> {
+        let mut options = OpenOptions::new();
+        let file = options.write(true).create(true).open(data_dir.join(name))?;
+        if holes_fit(&file, bytes)? {
+            fallocate(&file, FallocateFlags::KEEP_SIZE, 0, bytes)?;
+        }
+        Ok(())
+    };
+    // The broker works without the reservation, and reports a full or failing disk when it writes.
+    for name in [
+        "journal/metadata.checkpoints0",
+        "journal/metadata.checkpoints1",
+    ] {
+        let _ = allocate(name);
+    }
+}
+
+/// Whether the file system has room for the blocks that a file lacks up to `size`.
+fn holes_fit(file: &File, size: u64) -> io::Result<bool> {
     let (metadata, disk) = (file.metadata()?, fstatvfs(file)?);
-    let holes = metadata.len().saturating_sub(metadata.blocks() * 512);
+    let holes = size.saturating_sub(metadata.blocks() * 512);
     Ok(holes <= disk.f_bavail.saturating_mul(disk.f_frsize))
 }

@@ -160,3 +160,15 @@ fn a_restart_does_not_hold_all_journals_in_memory() {
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
 }
+
+/// `a_full_disk_survives_more_starts_than_the_metadata_journal_has_pages` in core relies on this space.
+#[test]
+fn a_start_reserves_the_space_of_the_metadata_checkpoints() {
+    let data = scratch_dir("checkpoint-space");
+    drop(started(dev(&data).args(["--journal-max-bytes", "16MiB"])));
+    for file in [0, 1] {
+        let path = data.join(format!("journal/metadata.checkpoints{file}"));
+        assert!(fs::metadata(path).expect("a file").blocks() * 512 > 1 << 20);
+    }
+    fs::remove_dir_all(&data).expect("removed");
+}
