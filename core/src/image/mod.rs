@@ -17,6 +17,7 @@ pub(crate) mod security;
 mod security_records;
 pub(crate) mod share_config;
 pub(crate) mod state;
+pub(crate) mod stopping;
 pub(crate) mod throttles;
 pub(crate) mod topic_config;
 

@@ -226,6 +226,12 @@ impl Election {
             .filter(|_| is_unhealthy && !planted!(turn, UnhealthyControllerKeepsLeading));
     }
 
+    /// Whether this node is unhealthy, or another has said so in its last status.
+    pub fn is_unhealthy(&self, node: NodeId) -> bool {
+        let own = || node == self.me.node && self.unhealthy_since.is_some();
+        self.status_of(node).map_or_else(own, |it| it.is_unfit)
+    }
+
     /// On the leader: whether it should resign for a healthy voter. It waits first, because most repairs are quicker
     /// than an election.
     fn has_healthy_successor(&self, turn: &Turn, leads_since: Instant) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::election::{Election, Vote};
 use crate::contract::peer::{Recovery, Registration};
 use crate::ids::NodeId;
-use crate::image::{Image, LevelRecord, Record, LEVEL};
+use crate::image::{Image, LevelRecord, MemberRecord, Record, LEVEL};
 use crate::metadata::{brokers, removal};
 use crate::turn::Turn;
 
@@ -98,6 +98,22 @@ impl View<'_> {
             && (has_other_directory || image.members().keys().all(is_known))
     }
 
+    /// Whether this process is in a controlled shutdown. A node that is unhealthy asks to be fenced for that reason.
+    fn is_stopping(&self, member: &MemberRecord) -> bool {
+        let View { turn, image, .. } = *self;
+        let node = member.node;
+        let Some(process) = self.process(node) else {
+            return image.stopping(node).is_some()
+                && !self
+                    .election
+                    .has_expired(turn, node, image.broker_session_ms());
+        };
+        process.registration.wants_fence
+            && process.incarnation == member.incarnation
+            && !self.election.is_unhealthy(node)
+            && !self.is_only_node()
+    }
+
     /// Whether the controller is the whole cluster, and no other node asks to join.
     pub fn is_only_node(&self) -> bool {
         self.nodes().into_iter().eq([self.turn.config.node])
@@ -163,10 +179,16 @@ impl View<'_> {
             ))
         });
         let recovery = || removal::next_of_recovery(image, turn.config.node, most);
+        // A stopping broker is marked before it is fenced, so that Metadata lists it without a gap.
+        let stopping = || {
+            let members = image.members().values();
+            Vec::from_iter(image.set_stopping(members.filter(|it| self.is_stopping(it))))
+        };
         let mut each = [self.begin_epoch()]
             .into_iter()
             .chain(std::iter::once_with(recovery))
             .chain(fences)
+            .chain(std::iter::once_with(stopping))
             .chain(registrations);
         each.find(|it| !it.is_empty()).unwrap_or_default()
     }

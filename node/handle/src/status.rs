@@ -58,6 +58,8 @@ pub struct Status {
     pub peers: OnceLock<Arc<dyn PeerLinks>>,
     /// The cluster's feature level is too low for one broker to pass a client's request to another.
     pub cannot_proxy: AtomicBool,
+    /// Another broker is unfenced.
+    pub has_other_brokers: AtomicBool,
 }
 
 impl Status {

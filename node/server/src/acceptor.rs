@@ -153,6 +153,12 @@ impl Acceptor {
         Ok(())
     }
 
+    /// [`Acceptor::close`] for the listeners of the HTTP API.
+    pub fn close_http(&mut self) {
+        self.open
+            .retain(|it| self.listeners[it.listener].http.is_none());
+    }
+
     /// Stops listening permanently. Open connections stay open.
     pub fn close(&mut self) {
         self.closed.clear();

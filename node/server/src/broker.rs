@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::io;
 use std::mem::ManuallyDrop;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use seedlog_base::memory;
 use seedlog_base::random;
 use seedlog_core::config::{ClientListener, Config};
-use seedlog_core::contract::{Halt, Input, ShardEvent};
+use seedlog_core::contract::{Halt, ShardEvent};
 use seedlog_core::ids::ShardId;
 use seedlog_disk::completions::Completions;
 use seedlog_disk::data_dir::{DataDir, WatchedFiles};
@@ -33,7 +34,7 @@ use seedlog_http::queues::dead_letters;
 use seedlog_net::peer::frame_bytes_max;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
-use tokio::task::{spawn_local, JoinSet, LocalSet};
+use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 
 use crate::acceptor::Acceptor;
@@ -42,12 +43,13 @@ use crate::cpu_pool;
 use crate::error::ServerError;
 use crate::exposure;
 use crate::handshakes::Handshakes;
-use crate::journal_startup::JournalAdmission;
+use crate::journal_startup::{reserve_checkpoints, JournalAdmission};
 use crate::lifecycle::Run;
 use crate::logins;
 use crate::options::Options;
 use crate::peers::{self, Peers};
 use crate::shard_loop::{self, ShardContext};
+use crate::shutdown::Shutdown;
 use crate::signals::{survive_file_size_limit, Signals};
 use crate::systemd;
 
@@ -55,11 +57,6 @@ use crate::systemd;
 const SHARD_MEMORY: u64 = 64 << 20;
 /// The interval at which the main thread checks the data directory and releases free memory.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest wait of a clean stop for HTTP produces to end, and for consumer instances to leave their groups.
-const HTTP_DRAIN: Duration = Duration::from_secs(3);
-/// After a broker has handed over its leaderships, it serves for this long so that clients learn the new leaders.
-/// Closing their connections first would send them into their reconnect backoff.
-const LINGER: Duration = Duration::from_millis(200);
 
 fn runtime() -> io::Result<Runtime> {
     tokio::runtime::Builder::new_current_thread()
@@ -322,25 +319,13 @@ impl Shards {
         }
     }
 
-    /// The first signal starts a clean shutdown. The second exits immediately.
-    fn stop(&self, again: bool, run: &Run) {
-        if again {
-            std::process::exit(130);
-        }
+    /// Announces a clean stop. Kafka's listeners stay open for as long as Metadata lists this broker.
+    fn begin_stop(&self, acceptor: &mut Acceptor, run: &Run) {
+        self.handle.status.stops.store(true, Relaxed);
+        self.handle.status.record_change();
+        acceptor.close_http();
         systemd::stopping();
         run.stopping();
-        let (handle, shards, has_peers) = (
-            self.handle.clone(),
-            self.senders.clone(),
-            self.peers.is_some(),
-        );
-        spawn_local(async move {
-            let _ = tokio::time::timeout(HTTP_DRAIN, handle.http_work.closed()).await;
-            match shards.last().filter(|_| has_peers) {
-                Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
-                None => shut_down(&shards),
-            }
-        });
     }
 
     /// The main thread's periodic work.
@@ -385,7 +370,10 @@ impl Shards {
         on_ready: &impl Fn(Endpoints),
     ) -> Result<Halt, ServerError> {
         let (wanted, stop_max) = (usize::from(self.wanted), options.stop_max);
-        let (mut stopping, mut shutdown_at) = (None, None);
+        let mut stopping = None;
+        let shutdown = Shutdown::new(options, self.handle.clone(), self.senders.clone());
+        let mut prepared = pin!(shutdown.prepare());
+        let mut is_halting = false;
         let mut last = Halt::Clean;
         let (mut halted, mut serving, mut next) = (0, 0, 0);
         let mut poll = tokio::time::interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
@@ -400,11 +388,12 @@ impl Shards {
                     None => return Err(ServerError::ShardsGone),
                 },
                 Some(stage) = self.stages.recv() => if stage == ShardEvent::HandedOver {
-                    shutdown_at = Some(Instant::now() + LINGER);
+                    shutdown.handed_over.notify_one();
                 } else {
                     serving += 1;
                     if serving == wanted {
                         data_dir.check_present(&mut watched, self.wanted)?;
+                        reserve_checkpoints(&data_dir.path, options.journal_bytes.max);
                         let shards = self.senders[..wanted].to_vec();
                         bootstrap.spawn_local(bootstrap::run(options.bootstrap_user.clone(), shards, options.label()));
                     }
@@ -413,15 +402,16 @@ impl Shards {
                     outcome?.inspect(|mode| exposure::warn_of_mode(options, *mode));
                     self.open(options, acceptor, run, on_ready)?;
                 }
-                () = sleep_until_some(shutdown_at) => {
-                    shutdown_at = None;
-                    shut_down(&self.senders);
+                () = &mut prepared, if stopping.is_some() && !is_halting => {
+                    is_halting = true;
+                    acceptor.close();
+                    shutdown.halt_shards();
                 }
                 () = signals.recv() => {
-                    self.handle.status.stops.store(true, Relaxed);
-                    self.handle.status.record_change();
-                    acceptor.close();
-                    self.stop(stopping.is_some(), run);
+                    if stopping.is_some() {
+                        std::process::exit(130);
+                    }
+                    self.begin_stop(acceptor, run);
                     stopping = Some(Instant::now() + stop_max);
                 }
                 _ = poll.tick() => {
@@ -452,12 +442,6 @@ async fn sleep_until_some(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
-    }
-}
-
-fn shut_down(shards: &[UnboundedSender<Event>]) {
-    for shard in shards {
-        let _ = shard.send(Event::Input(Input::Shutdown));
     }
 }
 

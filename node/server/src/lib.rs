@@ -23,6 +23,7 @@ pub mod peers;
 mod proxy;
 mod reporter;
 mod shard_loop;
+mod shutdown;
 pub mod signals;
 mod sockets;
 mod systemd;

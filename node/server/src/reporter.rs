@@ -200,13 +200,19 @@ impl Reporter {
         self.status.outage.send_replace(outage);
         if let Some(image) = image {
             self.status.record_change();
+            let mut others = image.members().keys().filter(|it| **it != me);
+            let has_others = others.any(|it| image.unfenced(*it).is_some_and(|it| it.is_broker));
+            self.status.has_other_brokers.store(has_others, Relaxed);
             lines.extend(self.metadata.follow(
                 image,
                 |it| seen.why_fenced(it),
                 is_enabled(Level::DEBUG),
             ));
         }
-        lines.into_iter().for_each(|it| it.of(self.label).log());
+        // Brokers that share a process stop together, and would report each other's departure as an outage.
+        if self.label.is_none() || !self.status.stops.load(Relaxed) {
+            lines.into_iter().for_each(|it| it.of(self.label).log());
+        }
     }
 }
 

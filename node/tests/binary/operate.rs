@@ -54,6 +54,7 @@ fn a_single_broker_grows_to_three_and_then_leaves() {
     assert_eq!(consumed(&single, " -g g"), Vec::from_iter(0..100));
     let status = wait_for_output(&single, "cluster status", "5 of 5");
     let cluster = status.split_whitespace().nth(1).expect("an id");
+    assert!(run(&single, "cluster config get").contains("min.insync.replicas\t1"));
     assert!(client_refused(&single, &words("cluster add-voter 0")).contains("already a voter"));
     assert_eq!(stop(&mut single, "-TERM"), Some(0));
     let [mut first, second, third] = [0, 1, 2].map(|id| {
@@ -66,6 +67,7 @@ fn a_single_broker_grows_to_three_and_then_leaves() {
     });
     succeeds(&second, "cluster add-voter 1");
     succeeds(&second, "cluster add-voter 2");
+    wait_for_output(&third, "cluster config get", "min.insync.replicas\t2");
     run(
         &third,
         "cluster reassign --all --replication-factor 3 --wait",

@@ -130,20 +130,24 @@ impl<'a> Cluster<'a> {
 
     /// The address of an unfenced broker. This broker always has one, because some clients give up on an empty list.
     pub fn endpoint(&self, node: NodeId) -> Option<Endpoint> {
+        let is_reachable = node == self.config.node || self.image.unfenced(node).is_some();
+        is_reachable.then(|| self.address_of(node))
+    }
+
+    fn address_of(&self, node: NodeId) -> Endpoint {
+        let member = self.image.members().get(&node);
         let address = if node == self.config.node {
             self.config.advertised.clone()
         } else {
-            let member = self.image.unfenced(node)?;
-            Some((member.host.clone(), member.port))
+            member.map(|it| (it.host.clone(), it.port))
         };
         let (host, port) = address.unzip();
-        let member = self.image.members().get(&node);
-        Some(Endpoint {
+        Endpoint {
             node,
             host,
             port: port.map_or(0, i32::from),
             rack: member.and_then(|it| it.rack.clone()),
-        })
+        }
     }
 
     /// The fenced brokers among `nodes`.
@@ -152,10 +156,13 @@ impl<'a> Cluster<'a> {
         nodes.iter().copied().filter(is_fenced).collect()
     }
 
-    /// The addresses of all unfenced brokers.
+    /// The addresses of all brokers that are unfenced or stopping.
     pub fn endpoints(&self) -> impl Iterator<Item = Endpoint> + '_ {
         let brokers = self.image.broker_ids(self.config);
-        brokers.into_iter().filter_map(|it| self.endpoint(it))
+        let of_stopping = |node| self.image.stopping(node).map(|_| self.address_of(node));
+        brokers
+            .into_iter()
+            .filter_map(move |it| self.endpoint(it).or_else(|| of_stopping(it)))
     }
 
     /// The broker that admin clients are sent to. Any broker would do.
@@ -256,7 +263,7 @@ impl<'a> Cluster<'a> {
             };
         };
         let mut partitions = Vec::with_capacity(known.partitions() as usize);
-        // A fenced broker is not in the response, and is about to lose its leaderships.
+        // A fenced broker is about to lose its leaderships.
         let reachable = |leader| {
             if image.is_up(leader) {
                 leader

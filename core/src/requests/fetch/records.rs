@@ -49,8 +49,10 @@ fn redirect(
     let epoch = fetch.current_leader_epoch.max(-1);
     if replica.leader_epoch() < 0 {
         // Only the leader may report a bad offset, because that makes the consumer reset its position.
+        let me = turn.config.node;
         let is_current = turn.image.partition(log.id()).is_some_and(|it| {
-            [-1, it.leader_epoch].contains(&epoch) && it.isr.contains(&turn.config.node)
+            [-1, it.leader_epoch].contains(&epoch)
+                && (it.isr.contains(&me) || turn.image.stopping(me).is_some())
         });
         let has_offset = (log.start()..=log.end()).contains(&fetch.fetch_offset);
         return (is_current && has_offset)

@@ -322,6 +322,8 @@ header! {
     least_copies = 1, 1..=2;
     /// The percentage of process deaths that a peer learns of at once.
     hints_percent = 0, 0..=100;
+    /// The time for which a stopping broker goes on serving after its handover, in milliseconds.
+    linger_ms = 0, 0..=6_000;
     /// The longest delay of a datagram without faults, in microseconds.
     latency_us = 500, 50..=50_000;
     /// The typical pause of a client between requests, in milliseconds.

@@ -103,6 +103,15 @@ impl World {
         }
     }
 
+    /// Lets a node that has handed over serve for the plan's time.
+    pub fn linger(&mut self, index: usize) {
+        let life = self.nodes[index].life;
+        match self.plan.linger_ms {
+            0 => self.shut_down(index),
+            ms => self.after(ms * 1_000, Event::ShutDown { node: index, life }),
+        }
+    }
+
     pub fn shut_down(&mut self, index: usize) {
         self.nodes[index].is_handing_over = false;
         for shard in 0..self.nodes[index].shards.len() {

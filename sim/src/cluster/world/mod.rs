@@ -67,7 +67,7 @@ pub enum Event {
     Act(usize),
     /// A client sends a request, in the given API version if there is one.
     Send(ConnId, Box<Request>, Option<i16>),
-    /// A client times out. The number is that of its request, as in `LastCall::number`.
+    /// A client times out. The number is that of its request, as in `LastRequest::number`.
     Timeout(usize, u64),
     /// A client has decoded a response. `None` means that its connection is closed.
     Response(ConnId, Option<(CallId, Response)>),
@@ -79,6 +79,11 @@ pub enum Event {
     LoseQuorum(u64),
     /// The restart check cuts the power on a copy of this node's disk.
     Restart(usize),
+    /// This process of a node has served for long enough after its handover.
+    ShutDown {
+        node: usize,
+        life: u64,
+    },
     /// The periodic check of liveness, which also ends a phase that has reached its goal.
     Look,
 }
@@ -276,6 +281,8 @@ impl World {
         self.count_event()?;
         match event {
             Event::Start(node) => self.start(node),
+            Event::ShutDown { node, life } if self.nodes[node].life == life => self.shut_down(node),
+            Event::ShutDown { .. } => {}
             Event::Kernel(node, event) => kernel::take(&mut self.host(node), event),
             Event::Datagram(bytes) => self.receive(bytes)?,
             Event::Fault(fault) => self.fault(fault),

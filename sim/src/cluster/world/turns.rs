@@ -334,7 +334,7 @@ impl World {
             Note::Rebalance { group, epoch, .. } => {
                 self.groups.rebalances.insert(group.clone(), *epoch);
             }
-            Note::HandedOver => self.shut_down(place.node),
+            Note::HandedOver => self.linger(place.node),
             Note::Transaction(event) => return self.note_transaction(place, event),
             Note::Compacted => self.findings.count("compacted"),
             Note::Carried => return self.note_carry(place),

@@ -59,6 +59,7 @@ impl Plan {
             through_bytes: Choices::new(seed, "cluster-through", 0).pick(&[0, 0, 0, 0, 1, 400]),
             least_copies: draw.between(1, 2).min(brokers),
             hints_percent: draw.pick(&[0, 50, 100, 100]),
+            linger_ms: Choices::new(seed, "cluster-linger", 0).pick(&[0, 0, 300, 2_000]),
             latency_us: draw.pick(&[200, 1_000, 5_000, 20_000]),
             pace_ms: draw.pick(&[40, 100, 200, 400]),
             ballast_bytes: draw.pick(&[0, 0, 0, 1_500]),

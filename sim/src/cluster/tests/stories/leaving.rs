@@ -81,3 +81,23 @@ fn a_copy_from_the_last_run_loses_its_vote_and_its_eligibility() {
     assert_eq!(outcome(0), (-1, vec![NodeId(3)]));
     assert_eq!(outcome(754).0, 4);
 }
+
+#[test]
+fn a_stopping_broker_is_listed_and_serves_its_records_until_it_is_gone() {
+    // One of the three is the controller.
+    for (node, other, after) in [(0, 1, "[1, 2]"), (1, 2, "[0, 2]"), (2, 0, "[0, 1]")] {
+        let mut world = without_clients(&plan_of("linger_ms 3000"), 0);
+        world.verbs(&["wait", "create n0 n1 n2", "produce n0"], 2_000);
+        world.verb(&format!("hand-over n{node}"), 1_000);
+        let (_, state) = world.monitor.partitions().next().expect("it was made");
+        assert!(!state.isr.contains(&NodeId(node)), "{state:?}");
+        let list = format!("list-brokers n{other}");
+        assert_eq!(world.verb(&list, 200), ["[0, 1, 2]"]);
+        assert_eq!(
+            world.verb(&format!("fetch n{node}"), 1_000),
+            ["answered NONE"]
+        );
+        world.verb("wait", 3_000);
+        assert_eq!(world.verb(&list, 200), [after]);
+    }
+}

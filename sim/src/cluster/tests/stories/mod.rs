@@ -89,6 +89,7 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
                 if verb == "fetch" { -1 } else { 1 };
             Request::Fetch(request)
         }
+        "list-brokers" => Request::Metadata(Default::default()),
         "list-groups" => Request::ListGroups(Default::default()),
         _ => of_operator(verb, nodes),
     }
@@ -206,6 +207,12 @@ fn answer(response: &Response) -> String {
             returned if returned.diverging.is_some() => return "diverged".into(),
             returned => returned.error,
         },
+        Response::Metadata(it) => {
+            return format!(
+                "{:?}",
+                Vec::from_iter(it.brokers.iter().map(|it| it.node.0))
+            )
+        }
         Response::DeleteRecords(it) => it.topics[0].partitions[0].error,
         Response::CreateTopics(it) => it.topics[0].error,
         Response::CreatePartitions(it) => it.topics[0].error,
