@@ -317,6 +317,26 @@ fn a_request_that_uses_up_the_room_and_trickles_is_given_up_and_not_those_it_kee
 }
 
 #[test]
+fn a_sender_that_the_shard_does_not_read_stays_and_shields_no_stalled_one() {
+    let mut world = World::start(1);
+    let bytes = LIMITS.frame_bytes;
+    let conn = begins_a_request(&mut world, 1, bytes);
+    let stalled = begins_a_request(&mut world, 2, bytes / 2);
+    world.run();
+    for _ in 0..20 {
+        world.pass(LIMITS.pressed_stall_ms / 5);
+        let whole = false;
+        world
+            .inputs
+            .push_back((0, Input::Receiving { conn, bytes, whole }));
+        world.run();
+    }
+    assert_eq!(world.closes, [(stalled, CloseReason::StalledRequest)]);
+    world.pass(LIMITS.pressed_stall_ms);
+    assert_eq!(world.closes[1..], [(conn, CloseReason::StalledRequest)]);
+}
+
+#[test]
 fn a_steady_reader_with_a_large_receive_buffer_is_closed_only_once_it_stops() {
     let mut world = World::start(1);
     world.topic("a", 1);

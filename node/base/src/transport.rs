@@ -163,6 +163,11 @@ pub struct Transport {
 }
 
 impl Transport {
+    /// The bytes that have arrived and are still in the kernel.
+    pub fn unread(&self) -> usize {
+        rustix::io::ioctl_fionread(&self.tcp).map_or(0, |bytes| bytes as usize)
+    }
+
     /// Takes a socket, and the state of its finished TLS handshake if it had one.
     pub fn new(tcp: TcpStream, mut tls: Option<Connection>) -> Transport {
         if let Some(tls) = &mut tls {

@@ -287,10 +287,11 @@ impl ShardLoop {
         }
         events.shrink_to(EVENTS_KEPT);
         self.events = events;
-        self.sockets.probe(
-            self.started + Duration::from_nanos(now.mono.0),
-            self.clients.values().map(|it| &*it.socket),
-        );
+        let at = self.started + Duration::from_nanos(now.mono.0);
+        let sockets = self.clients.values().map(|it| &*it.socket);
+        for report in self.sockets.probe(at, sockets) {
+            self.shard.handle(now, report, out);
+        }
         for (conn, bytes) in self.sockets.take_sent() {
             self.shard.handle(now, Input::Sent { conn, bytes }, out);
         }
@@ -339,7 +340,7 @@ impl ShardLoop {
 
     fn handle_query(&mut self, now: Now, query: Query, out: &mut Effects) {
         match query {
-            Query::Call(request, caller) => {
+            Query::Request(request, caller) => {
                 let (conn, call, request) = (self.new_conn(), RequestId(0), *request);
                 self.queries.register(conn, caller);
                 let origin = Box::new(Origin {

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
 use seedlog_base::transport::Transport;
+use seedlog_core::contract::Input;
 use seedlog_core::ids::ConnId;
 use seedlog_handle::admission::EVICTED;
 use seedlog_handle::permit::ConnectionPermit;
@@ -76,6 +77,8 @@ pub struct ShardSockets {
     /// Only one connection at a time has the overdraft, until its request is decoded. Without it, a request larger than
     /// the shard's budget could never complete.
     overdraft: Cell<Option<Overdraft>>,
+    /// The last overdraft ended without a complete request, so waiting for the next one may take any time.
+    has_overdraft_failed: Cell<bool>,
     /// The unsent bytes of closing connections.
     closing_bytes: Cell<usize>,
     /// Response bytes that sockets have accepted, in the core's accounting.
@@ -94,6 +97,7 @@ impl ShardSockets {
             unreported: Cell::new(0),
             budget_available: Notify::new(),
             overdraft: Cell::new(None),
+            has_overdraft_failed: Cell::new(false),
             closing_bytes: Cell::new(0),
             sent: RefCell::default(),
             probe_at: Cell::new(Instant::now()),
@@ -116,16 +120,28 @@ impl ShardSockets {
         !self.sent.borrow().is_empty()
     }
 
-    /// Writes to the full sockets, so that the core knows a slow reader's progress before it closes a stalled one.
-    pub fn probe<'a>(&self, now: Instant, sockets: impl Iterator<Item = &'a ClientSocket>) {
-        if now >= self.probe_at.get() {
-            self.probe_at.set(now + PROBE_INTERVAL);
-            for socket in sockets.filter(|it| it.unsent() > 0 && !it.lost.get()) {
-                if socket.write_some() {
-                    socket.mark_ready();
-                }
+    /// Finds the clients that only seem stalled, before the core closes any. It writes to the full sockets, which shows
+    /// a slow reader's progress. It returns the reports for the senders that wait for the receive budget.
+    pub fn probe<'a>(
+        &self,
+        now: Instant,
+        sockets: impl Iterator<Item = &'a ClientSocket>,
+    ) -> Vec<Input> {
+        let mut reports = Vec::new();
+        if now < self.probe_at.get() {
+            return reports;
+        }
+        self.probe_at.set(now + PROBE_INTERVAL);
+        for socket in sockets.filter(|it| !it.lost.get()) {
+            if socket.unsent() > 0 && socket.write_some() {
+                socket.mark_ready();
+            }
+            // Otherwise thousands of senders that stall in turn could keep the budget for half a second each.
+            if !self.has_overdraft_failed.get() {
+                reports.extend(socket.left_unread());
             }
         }
+        reports
     }
 
     /// Takes the bytes sent since the last call.
@@ -155,6 +171,9 @@ impl ShardSockets {
             !overdraft.is_complete && overdraft.last_read_at.elapsed() >= OVERDRAFT_TIMEOUT
         });
         if free {
+            if overdraft.is_some() {
+                self.has_overdraft_failed.set(true);
+            }
             self.overdraft.set(Some(Overdraft {
                 owner: conn,
                 last_read_at: Instant::now(),
@@ -183,7 +202,8 @@ impl ShardSockets {
 
     /// Releases this connection's overdraft, because its request was decoded or never will be.
     fn release_overdraft(&self, conn: ConnId) {
-        if self.has_overdraft(conn) {
+        if let Some(overdraft) = self.overdraft.get().filter(|it| it.owner == conn) {
+            self.has_overdraft_failed.set(!overdraft.is_complete);
             self.overdraft.set(None);
             self.budget_available.notify_waiters();
         }
@@ -353,6 +373,22 @@ impl ClientSocket {
         self.sockets
             .unreported
             .set(self.sockets.unreported.get() - reported);
+    }
+
+    /// The repeated report of a partial request, if the client has sent much more of it than the shard has read.
+    fn left_unread(&self) -> Option<Input> {
+        let (bytes, whole) = self.reported.get();
+        if whole || bytes < SMALL_BYTES {
+            return None;
+        }
+        let codec = self.codec.borrow();
+        let waits =
+            !codec.awaits_login() && self.stream.unread() >= codec.missing().min(SMALL_BYTES);
+        waits.then_some(Input::Receiving {
+            conn: self.conn,
+            bytes: bytes as u64,
+            whole,
+        })
     }
 
     /// Resumes reading after the waiting request was decoded.

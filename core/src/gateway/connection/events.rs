@@ -101,7 +101,8 @@ impl Gateway {
         connection.received = whole;
         (connection.heard_at, connection.received_at) = (turn.now.mono, turn.now.mono);
         let begins = connection.is_receiving() && !receiving;
-        if begins || bytes < before {
+        connection.is_left_unread = receiving && bytes == before;
+        if begins || bytes <= before {
             connection.pace_in = Pace::new(turn.now.mono)
         } else {
             // A connection that holds more must send faster.

@@ -93,6 +93,8 @@ pub struct Connection {
     pub(in crate::gateway) receiving: u64,
     /// Those bytes include a complete request, so the shard is not waiting for the client.
     pub(in crate::gateway) received: bool,
+    /// At the last report, further bytes of the arriving request were waiting for the shard to read them.
+    pub(in crate::gateway) is_left_unread: bool,
     /// Response bytes that the socket has not taken: of fetches, of small responses and of large ones.
     pub(in crate::gateway) unsent: [u64; LANES],
     /// When a byte was last received or sent.
@@ -137,6 +139,7 @@ impl Connection {
             open: BTreeSet::new(),
             receiving: 0,
             received: false,
+            is_left_unread: false,
             unsent: [0; LANES],
             heard_at: now,
             received_at: now,

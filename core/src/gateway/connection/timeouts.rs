@@ -169,19 +169,21 @@ impl Gateway {
     }
 
     /// The connection that has stalled longest with this memory, and since when. When no more bytes may arrive, most
-    /// requests stall through no fault of their own, so the largest holder is chosen. The partial requests of clients
-    /// that have not logged in go before all others.
-    fn stalled_longest(&self, held: Held) -> Option<(Instant, ConnId)> {
+    /// requests stall through no fault of their own, so the largest holder is chosen, unless it is known to wait for
+    /// the shard. The partial requests of clients that have not logged in go before all others.
+    fn stalled_longest(&self, turn: &Turn, held: Held) -> Option<(Instant, ConnId)> {
         let closed = matches!(held, Held::Request) && !self.pools.frames.has_space();
         let stalled = self.conns.iter().filter_map(|(conn, connection)| {
             let is_unauthenticated =
                 matches!(held, Held::Request) && connection.login.deadline().is_some();
-            let most = if closed && !is_unauthenticated {
+            let since = connection.stalled_with(held)?;
+            let waits = connection.is_left_unread
+                && turn.now.mono < since.plus_millis(turn.config.limits.pressed_stall_ms);
+            let most = if closed && !is_unauthenticated && !waits {
                 connection.receiving
             } else {
                 0
             };
-            let since = connection.stalled_with(held)?;
             Some((Reverse((is_unauthenticated, most)), since, *conn))
         });
         stalled.min().map(|(_, since, conn)| (since, conn))
@@ -189,7 +191,7 @@ impl Gateway {
 
     /// Closes the connection that has stalled longest if that is too long. Otherwise sets a timer for when it will be.
     fn close_stalled(&mut self, turn: &mut Turn, held: Held) -> bool {
-        let Some((since, conn)) = self.stalled_longest(held) else {
+        let Some((since, conn)) = self.stalled_longest(turn, held) else {
             return false;
         };
         let at = since.plus_millis(turn.config.limits.pressed_stall_ms);

@@ -1,4 +1,7 @@
 //! The queues of connections that can start a request, or that wait for memory to do so.
+//!
+//! A *proven reader* is a connection that has read several responses, each before its next request. It may use the part of
+//! a pool that is kept from clients which might never read.
 
 use std::collections::VecDeque;
 
