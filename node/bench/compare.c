@@ -3,13 +3,6 @@
 //   compare produce BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds
 //   compare consume BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds, from the first record on
 //   compare latency BROKERS TOPIC PARTITIONS SIZE RECORDS RATE LINGER_MS   prints p50 and p99 of the acks, in ms
-//   compare commit  BROKERS TOPIC PARTITIONS SIZE                          see below
-//   compare transactions BROKERS TOPIC PARTITIONS SIZE                     transactions.py describes it
-//
-// The mode commit keeps one idempotent producer connected, with linger.ms=0 and no consumer. For each line
-// "RECORDS RATE" of its input it sends that load, and prints p50 and p99 of the acks in ms, and the seconds it took.
-//
-// The variable CLIENT_SETTINGS may hold further settings of librdkafka, as NAME=VALUE on one line each.
 //
 // It fails if a record is refused, or if the broker makes no progress for a minute.
 #include <librdkafka/rdkafka.h>
@@ -18,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <time.h>
 
 #define TIMEOUT_SECONDS 60
@@ -61,22 +53,6 @@ static void delivered(rd_kafka_t *client, const rd_kafka_message_t *message, voi
     acked++;
 }
 
-static void set_from_environment(rd_kafka_conf_t *conf) {
-    const char *variable = getenv("CLIENT_SETTINGS");
-    char reason[512], *rest, *lines = strdup(variable ? variable : "");
-    for (char *line = strtok_r(lines, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
-        char *value = strchr(line, '=');
-        if (!value) {
-            fail("a line of CLIENT_SETTINGS has no =");
-        }
-        *value++ = 0;
-        if (rd_kafka_conf_set(conf, line, value, reason, sizeof reason)) {
-            fail(reason);
-        }
-    }
-    free(lines);
-}
-
 // `settings` has names and values in turn, and ends with NULL.
 static rd_kafka_t *new_client(rd_kafka_type_t type, const char *const *settings) {
     char reason[512];
@@ -85,7 +61,6 @@ static rd_kafka_t *new_client(rd_kafka_type_t type, const char *const *settings)
     for (; !refused && *settings; settings += 2) {
         refused = rd_kafka_conf_set(conf, settings[0], settings[1], reason, sizeof reason);
     }
-    set_from_environment(conf);
     if (type == RD_KAFKA_PRODUCER) {
         rd_kafka_conf_set_dr_msg_cb(conf, delivered);
     }
@@ -114,13 +89,10 @@ typedef struct {
     char *value;
 } Producer;
 
-static Producer new_producer(const char *linger_ms, int is_for_commits) {
+static Producer new_producer(const char *linger_ms) {
     const char *settings[] = {"acks", "all", "linger.ms", linger_ms, "batch.num.messages", "10000",
                               "batch.size", "1000000", "queue.buffering.max.messages", "1000000",
-                              "queue.buffering.max.kbytes", "262144", "message.timeout.ms", "60000",
-                              // The other modes' list ends here. Nagle's algorithm would hold back small requests.
-                              is_for_commits ? "enable.idempotence" : NULL, "true",
-                              "socket.nagle.disable", "true", NULL};
+                              "queue.buffering.max.kbytes", "262144", "message.timeout.ms", "60000", NULL};
     rd_kafka_t *client = new_client(RD_KAFKA_PRODUCER, settings);
     rd_kafka_topic_t *handle = rd_kafka_topic_new(client, topic, NULL);
     const struct rd_kafka_metadata *metadata;
@@ -149,7 +121,7 @@ static int enqueue(const Producer *producer, long nth, double due) {
 
 // Sends all records, `rate` a second or with 0 as fast as possible. Returns the seconds until the last acknowledgement.
 static double produce(double rate, const char *linger_ms) {
-    Producer producer = new_producer(linger_ms, 0);
+    Producer producer = new_producer(linger_ms);
     rd_kafka_t *client = producer.client;
     double began = seconds();
     for (long sent = 0; sent < records; sent++) {
@@ -235,102 +207,18 @@ static void latency(double rate, const char *linger_ms) {
     printf("\n");
 }
 
-// Blocks for delivery reports on its own thread, so that each is timed when it arrives.
-static void *await_acks(void *client) {
-    while (acked < records) {
-        rd_kafka_poll(client, 10);
-    }
-    return NULL;
-}
-
-static void sleep_until(double due) {
-    struct timespec time = {(time_t)due, (long)((due - (double)(time_t)due) * 1e9)};
-    while (seconds() < due) {
-        clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, NULL);
-    }
-}
-
-static void commit(void) {
-    Producer producer = new_producer("0", 1);
-    // By default the kernel may end a sleep 0.05 ms late.
-    prctl(PR_SET_TIMERSLACK, 1UL);
-    double rate;
-    for (int fields; (fields = scanf("%ld %lf", &records, &rate)) != EOF;) {
-        if (fields != 2 || records < 1 || !(rate > 0)) {
-            fail("a line of the input must be RECORDS RATE, both above 0");
-        }
-        pthread_t receiver;
-        acked = 0;
-        latencies = calloc((size_t)records, sizeof *latencies);
-        if (!latencies || pthread_create(&receiver, NULL, await_acks, producer.client)) {
-            fail("there is no memory for this load");
-        }
-        // The first record waits one interval too, so that it does not pay for the start of the thread.
-        double began = seconds();
-        for (long sent = 0; sent < records; sent++) {
-            double due = began + (double)(sent + 1) / rate;
-            sleep_until(due);
-            while (!enqueue(&producer, sent, due)) {
-                pause_for(0.001);
-            }
-        }
-        pthread_join(receiver, NULL);
-        double took = seconds() - began;
-        print_percentiles();
-        printf(" %f\n", took);
-        fflush(stdout);
-        free(latencies);
-    }
-}
-
-static void check(rd_kafka_error_t *error) {
-    if (error) {
-        fail(rd_kafka_error_string(error));
-    }
-}
-
-static void transactions(void) {
-    Producer producer = new_producer("0", 1);
-    check(rd_kafka_init_transactions(producer.client, TIMEOUT_SECONDS * 1000));
-    prctl(PR_SET_TIMERSLACK, 1UL);
-    for (double duration, rate; scanf("%lf %lf", &duration, &rate) == 2;) {
-        double began = seconds(), *all = NULL;
-        for (records = 0; seconds() < began + duration; records++) {
-            sleep_until(rate > 0 ? began + (double)(records + 1) / rate : 0);
-            double start = seconds();
-            check(rd_kafka_begin_transaction(producer.client));
-            if (!enqueue(&producer, records, start) || !(all = realloc(all, (size_t)(records + 1) * sizeof *all))) {
-                fail("there is no memory for this load");
-            }
-            check(rd_kafka_commit_transaction(producer.client, TIMEOUT_SECONDS * 1000));
-            all[records] = seconds() - start;
-        }
-        double took = seconds() - began;
-        latencies = all;
-        print_percentiles();
-        printf(" %f\n", (double)records / took);
-        fflush(stdout);
-        free(latencies);
-        latencies = NULL;
-    }
-}
-
 int main(int argc, char **argv) {
     const char *usage = "the first lines of compare.c list the arguments";
-    if (argc < 6) {
+    if (argc < 7) {
         fail(usage);
     }
     brokers = argv[2];
     topic = argv[3];
     partitions = atoi(argv[4]);
     size = (size_t)atol(argv[5]);
-    records = argc > 6 ? atol(argv[6]) : 0;
-    if (partitions < 1 || size < sizeof(double) || (argc > 6 && records < 2)) {
+    records = atol(argv[6]);
+    if (partitions < 1 || size < sizeof(double) || records < 2) {
         fail(usage);
-    } else if (argc == 6 && strcmp(argv[1], "commit") == 0) {
-        commit();
-    } else if (argc == 6 && strcmp(argv[1], "transactions") == 0) {
-        transactions();
     } else if (argc == 7 && strcmp(argv[1], "produce") == 0) {
         printf("%f\n", produce(0, "5"));
     } else if (argc == 7 && strcmp(argv[1], "consume") == 0) {

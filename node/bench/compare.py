@@ -13,6 +13,7 @@ from pathlib import Path
 
 from checkout import TARGET
 from subjects import Kind, Running, Subject, build_client, find_kafka, run, started
+from table import figure
 
 RATE, CPU, MEMORY, P50, P99 = "MB/s", "CPU s/GB", "memory, MiB", "ack p50, ms", "ack p99, ms"
 
@@ -68,10 +69,6 @@ def measure(broker: Subject, tool: Path, client: Path, divisor: int, results: Re
         for load in LOADS:
             for name, value in measure_load(running, client, load, divisor).items():
                 results[load.title, name].append(value)
-
-
-def figure(value: float) -> str:
-    return f"{value:.0f}" if value >= 10 else f"{value:.2f}"
 
 
 def print_table(first: str, second: str, results: dict[str, Results]) -> None:

@@ -17,8 +17,8 @@ import tempfile
 from pathlib import Path
 
 from checkout import HERE, TARGET
-from security import Table, new_table, print_table, rotated
 from subjects import Kind, Running, Subject, find_kafka, run, started, warm_up
+from table import Table, new_table, print_table, rotated
 
 PACE, SLOW_SECONDS = 500, 5
 

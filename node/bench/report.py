@@ -18,8 +18,8 @@ from pathlib import Path
 import rest
 from checkout import TARGET
 from compare import CPU, MEMORY, P50, P99, RATE, Load, measure_load
-from security import Table, new_table, print_table, rotated
 from subjects import Kind, Running, Subject, build_client, find_kafka, run, started, warm_up
+from table import Table, new_table, print_table, rotated
 
 RUNS = 3
 SECONDS = 5

@@ -19,8 +19,8 @@ from pathlib import Path
 from checkout import TARGET
 from harness.broker import dev
 from harness.process import free_port
-from security import new_table, print_table, rotated
 from subjects import run
+from table import new_table, print_table, rotated
 
 RUNS, PARTITIONS, SECONDS = 3, 200, 10
 

@@ -1,11 +1,8 @@
-"""Starts one or three processes of Seedlog, of the bound or of Kafka for a benchmark, and reads what they cost."""
+"""Starts one or three processes of Seedlog or of Kafka for a benchmark, and reads what they cost."""
 
 import contextlib
 import json
-import os
-import re
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
@@ -58,7 +55,6 @@ STEADY_ROUNDS, STEADY_GAIN = 3, 1.05
 
 class Kind(Enum):
     SEEDLOG = "Seedlog"
-    BOUND = "bound"
     KAFKA = "Kafka"
 
 
@@ -108,25 +104,6 @@ def build_client(directory: Path) -> Path:
     return client
 
 
-class SlowSync:
-    """Builds slow_sync.c, and controls it in every process that was started with `prefix`."""
-
-    def __init__(self, folder: Path) -> None:
-        library, self.file = folder / "slow_sync.so", folder / "slow_sync"
-        run("cc", "-O2", "-shared", "-fPIC", HERE / "slow_sync.c", "-o", library)
-        self.file.write_bytes(bytes(16))
-        self.prefix = ["env", f"LD_PRELOAD={library}", f"SLOW_SYNC={self.file}"]
-
-    def set(self, milliseconds: int) -> None:
-        """Sets the least duration of a sync, and resets the count."""
-        # Truncating the file would crash the processes that map it.
-        with self.file.open("r+b") as file:
-            file.write(struct.pack("qq", milliseconds * 1_000_000, 0))
-
-    def count(self) -> int:
-        return int(struct.unpack("qq", self.file.read_bytes())[1])
-
-
 @dataclass(frozen=True)
 class Mixed:
     """The result of `seedlog bench mixed`."""
@@ -145,32 +122,12 @@ class Running:
     subject: Subject
     pids: list[int]
     addresses: str
-    folder: Path
 
     def cpu_seconds(self) -> float:
         return sum(cpu_seconds(pid) for pid in self.pids)
 
     def resident_mib(self) -> float:
         return sum(resident_bytes(pid) for pid in self.pids) / 2**20
-
-    def switches(self) -> dict[Path, int]:
-        """The voluntary and involuntary context switches of each living thread."""
-        counts = {}
-        for pid in self.pids:
-            for status in Path(f"/proc/{pid}/task").glob("*/status"):
-                with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                    counts[status] = sum(map(int, re.findall(r"ctxt_switches:\s+(\d+)", status.read_text())))
-        return counts
-
-    def flushes(self) -> int:
-        """The flushes that the data's disk has completed, for any process."""
-        number = self.folder.stat().st_dev
-        device = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve()
-        if not device.exists():
-            sys.exit(f"cannot count flushes: {self.folder} is not on a block device")
-        # The kernel counts flushes only for a whole disk.
-        disk = device.parent if (device / "partition").exists() else device
-        return int((disk / "stat").read_text().split()[15])
 
     def mixed(self, tool: Path, seconds: float, rate: int | None = None) -> Mixed:
         """Runs `seedlog bench mixed` at this many records a second, or as fast as possible."""
@@ -187,10 +144,9 @@ class Running:
         )
 
     def create_topic(self, tool: Path, topic: str, partitions: int) -> None:
-        """In the bound every topic exists."""
         if len(self.pids) == 1:
             run(tool, "topic", "create", topic, f"--partitions={partitions}", "-b", self.addresses)
-        elif self.subject.kind is not Kind.BOUND:
+        else:
             create_topic(tool, self.addresses, topic, partitions, LIMIT_SECONDS)
 
 
@@ -235,23 +191,10 @@ def kafka_nodes(jars: Path, folder: Path, replicas: int) -> dict[int, Process]:
     }
 
 
-def bound_nodes(binary: Path, folder: Path) -> dict[int, Process]:
-    """The leader comes first."""
-    ports = [free_port() for _ in NODES]
-    processes = {}
-    for port, verb in zip(ports, ("lead", "follow", "follow"), strict=True):
-        argv = [str(binary), verb, "--port", str(port), "--data", f"{folder}/{port}"]
-        processes[port] = Process(argv, folder / f"{port}.log")
-    processes[ports[0]].options += ["--followers", ",".join(f"127.0.0.1:{it}" for it in ports[1:])]
-    return processes
-
-
 def nodes(subject: Subject, folder: Path, replicas: int) -> Mapping[int, Process]:
     """The subject's processes, by the port that each opens."""
     if subject.kind is Kind.KAFKA:
         return kafka_nodes(subject.path, folder, replicas)
-    if subject.kind is Kind.BOUND:
-        return bound_nodes(subject.path, folder)
     if replicas == 1:
         broker = dev(subject.path, folder)
         return {broker.port: broker}
@@ -259,16 +202,14 @@ def nodes(subject: Subject, folder: Path, replicas: int) -> Mapping[int, Process
 
 
 @contextlib.contextmanager
-def started(subject: Subject, parent: Path, prefix: Sequence[str] = (), replicas: int = 3) -> Iterator[Running]:
-    """Runs a process for each replica on an empty data directory, with `prefix` before its command."""
+def started(subject: Subject, parent: Path, replicas: int = 3) -> Iterator[Running]:
+    """Runs a process for each replica on an empty data directory."""
     with tempfile.TemporaryDirectory(prefix="subject-", dir=parent) as name, contextlib.ExitStack() as stack:
         processes = nodes(subject, Path(name), replicas)
         # A broker may open its port only when a quorum runs, so all start before the first wait.
         for process in processes.values():
-            process.prefix = list(prefix)
             stack.push(process).start()
         for port, process in processes.items():
             wait_for_port(process, port)
-        ports = list(processes)[:1] if subject.kind is Kind.BOUND else processes
-        addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
-        yield Running(subject, [it.process.pid for it in processes.values()], addresses, Path(name))
+        addresses = ",".join(f"127.0.0.1:{port}" for port in processes)
+        yield Running(subject, [it.process.pid for it in processes.values()], addresses)

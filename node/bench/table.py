@@ -1,0 +1,36 @@
+"""Collects the values of several runs, and prints them as a Markdown table."""
+
+import statistics
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import TypeVar
+
+# Each run's value, by row and column.
+Table = dict[tuple[str, ...], dict[str, list[float]]]
+Item = TypeVar("Item")
+
+
+def figure(value: float) -> str:
+    return f"{value:.0f}" if value >= 10 else f"{value:.2f}"
+
+
+def new_table() -> Table:
+    return defaultdict(lambda: defaultdict(list))
+
+
+def rotated(items: Sequence[Item], number: int) -> list[Item]:
+    """Changes the order for each run, so that a host that speeds up or slows down favours no item."""
+    first = number % len(items)
+    return [*items[first:], *items[:first]]
+
+
+def print_table(headings: list[str], table: Table, ratios: dict[str, tuple[str, str]]) -> None:
+    """Prints medians with their ranges, and then the ratios of the medians of two columns."""
+    columns = list(next(iter(table.values())))
+    print("\n|", " | ".join([*headings, *columns, *ratios]), "|")
+    print("|---" * (len(headings) + len(columns) + len(ratios)) + "|")
+    for row, values in table.items():
+        medians = {column: statistics.median(values[column]) for column in columns}
+        cells = [f"{figure(medians[it])} ({figure(min(values[it]))} to {figure(max(values[it]))})" for it in columns]
+        cells += [f"{medians[first] / medians[second]:.2f}" for first, second in ratios.values()]
+        print("|", " | ".join([*row, *cells]), "|", flush=True)
