@@ -1,6 +1,6 @@
 """A rolling upgrade to the newest feature level and back, under real clients: rolling.py OLD NEW
 
-OLD has level 3, 4 or 5. A second upgrade ends with a transaction, a longer broker session and a share group,
+OLD has level 3 or later. A second upgrade ends with a transaction, a longer broker session and a share group,
 which rule out the way back.
 """
 
@@ -24,7 +24,8 @@ from traffic import PARTITIONS, TOPIC, Traffic, settings
 
 NAMED_LISTENERS_SINCE = 4
 TRANSACTIONS_SINCE = 5
-SHARE_GROUPS_SINCE = 7
+TIMEOUTS_SINCE = 6
+SHARE_GROUPS_SINCE = NEWEST = 7
 SESSION = "broker.session.timeout.ms"
 ALTER_CONFIGS, BROKER = 33, 4
 
@@ -39,7 +40,7 @@ class Rollout:
         cluster.create("imports", 1)
         self.old_level: int = json.loads(self.seedlog("cluster status -o json").stdout)["feature_level"]
         self.traffic = Traffic(cluster.addresses)
-        self.committed = ""
+        self.committed = self.worked = ""
 
     def seedlog(self, command: str, text: str = "") -> subprocess.CompletedProcess[str]:
         return attempt([self.new, *command.split(), "-b", self.brokers[0].addr], text, limit=120)
@@ -60,6 +61,11 @@ class Rollout:
     def work(self) -> subprocess.CompletedProcess[str]:
         return self.seedlog("consume imports --queue workers --until-end")
 
+    def drain_queue(self) -> None:
+        """The share group gets each committed record once, whichever builds have served the earlier ones."""
+        self.worked += (done := self.work()).stdout
+        assert self.worked == self.committed, done
+
     def lengthen_session(self) -> str | None:
         """Returns the reason of a refusal."""
         resource = bytes([BROKER]) + wire.text("") + wire.array([wire.text(SESSION) + wire.text("4000")])
@@ -76,6 +82,8 @@ class Rollout:
         self.traffic.is_read(f"with {binary}")
         if self.old_level >= TRANSACTIONS_SINCE:
             self.commit()
+        if self.old_level >= SHARE_GROUPS_SINCE:
+            self.drain_queue()
 
 
 def advertised_ports(port: int) -> set[int]:
@@ -87,7 +95,8 @@ def advertised_ports(port: int) -> set[int]:
 def upgrade(rollout: Rollout) -> None:
     ports: list[int] = []
     for broker in rollout.brokers:
-        assert not rollout.changes_level("upgrade"), "the level rose above an old build"
+        if rollout.old_level < NEWEST:
+            assert not rollout.changes_level("upgrade"), "the level rose above an old build"
         ports.append(free_port())
         rollout.replace(broker, rollout.new, ["--listener", f"inside://127.0.0.1:{ports[-1]}"])
     if rollout.old_level < NAMED_LISTENERS_SINCE:
@@ -95,8 +104,10 @@ def upgrade(rollout: Rollout) -> None:
     if rollout.old_level < TRANSACTIONS_SINCE:
         refused = rollout.transact("early")
         assert refused.returncode != 0 and "seedlog cluster upgrade" in refused.stderr, refused
-    assert "seedlog cluster upgrade" in (why := str(rollout.lengthen_session())), why
-    assert "seedlog cluster upgrade" in (why := rollout.work().stderr), why
+    if rollout.old_level < TIMEOUTS_SINCE:
+        assert "seedlog cluster upgrade" in (why := str(rollout.lengthen_session())), why
+    if rollout.old_level < SHARE_GROUPS_SINCE:
+        assert "seedlog cluster upgrade" in (why := rollout.work().stderr), why
     wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
     wait_until("the listeners of all brokers", lambda: advertised_ports(ports[0]) == set(ports))
     rollout.traffic.goes_on("at the newest level")
@@ -122,7 +133,7 @@ def upgrade_for_good(rollout: Rollout) -> None:
     for level, obstacle in (TRANSACTIONS_SINCE - 1, "transaction"), (TRANSACTIONS_SINCE, SESSION):
         refused = rollout.seedlog(f"cluster downgrade --to {level}")
         assert refused.returncode != 0 and obstacle in refused.stderr, refused
-    assert (worked := rollout.work()).stdout == rollout.committed, worked
+    rollout.drain_queue()
     refused = rollout.seedlog(f"cluster downgrade --to {SHARE_GROUPS_SINCE - 1}")
     assert refused.returncode != 0 and "share groups" in refused.stderr, refused
     rollout.traffic.goes_on("after a transaction and a share group")

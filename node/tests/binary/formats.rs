@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use crate::access::assert_fails;
 use crate::command_config::{config, login};
 use crate::operate::run;
@@ -33,7 +35,8 @@ fn every_saved_directory_is_checked_read_and_written_to() {
         .filter(|it| it.path().is_dir());
     let names = entries.map(|it| it.file_name().to_string_lossy().into_owned());
     // These have other contents. `migration.rs` tests the first.
-    let names = Vec::from_iter(names.filter(|name| name != "2-killed" && name != "3-transactions"));
+    let others = ["2-killed", "3-transactions", "3-queues"];
+    let names = Vec::from_iter(names.filter(|name| !others.contains(&name.as_str())));
     assert!(names.contains(&"2".to_string()));
     for name in names {
         let data = copy_of(&name, "opened");
@@ -107,4 +110,30 @@ fn saved_transactions_users_and_acls_stay_in_force() {
             |it| it == "committed\nplain\nnext\n",
         );
     }
+}
+
+#[test]
+fn saved_share_groups_keep_their_queues_and_configs() {
+    let data = copy_of("3-queues", "opened");
+    let out = output_of(seedlog().arg("check").arg(&data));
+    assert!(out.status.success(), "{out:?}");
+    let broker = started(dev(&data).args(["--shards", "1"]));
+    for group in ["old", "new"] {
+        let configs = run(&broker, &format!("group config {group}"));
+        let limit = configs
+            .lines()
+            .find(|it| it.starts_with("share.delivery.count.limit"));
+        assert!(limit.is_some_and(|it| it.contains('9')), "{configs}");
+        let jobs = run(
+            &broker,
+            &format!("consume jobs --queue {group} --until-end -o json"),
+        );
+        let deliveries = jobs.lines().map(|line| {
+            let job: Value = serde_json::from_str(line).expect("JSON");
+            format!("{}:{}", job["offset"], job["delivery_count"])
+        });
+        assert_eq!(Vec::from_iter(deliveries), ["3:2", "4:1", "5:1"], "{group}");
+    }
+    drop(broker);
+    fs::remove_dir_all(&data).expect("removed");
 }
