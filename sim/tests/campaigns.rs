@@ -96,3 +96,17 @@ fn run_resumes_a_campaign_of_a_single_broker() {
     assert_eq!(campaign(&folder, "run", flags).2["held_before"], 2);
     std::fs::remove_dir_all(folder).expect("it was made");
 }
+
+#[test]
+fn a_bare_seed_says_that_it_runs_the_old_world() {
+    let warns = |words: &[&str]| {
+        let command = Command::new(env!("CARGO_BIN_EXE_seedlog-sim"))
+            .args(words)
+            .output();
+        let output = command.expect("it runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("frozen world")
+    };
+    assert!(warns(&["plan", "1"]));
+    assert!(!warns(&["plan", "1", "--shape", "cluster"]));
+}

@@ -147,6 +147,23 @@ enum Command {
     },
 }
 
+impl Command {
+    /// Whether the command names a seed, and no cluster.
+    fn has_bare_seed(&self) -> bool {
+        let is_bare = |what: &str, shape| shape == Shape::Alone && what.parse::<u64>().is_ok();
+        match self {
+            Command::Replay { which, .. }
+            | Command::Trace { which, .. }
+            | Command::Show { which, .. }
+            | Command::Shrink { which, .. } => is_bare(&which.what, which.shape),
+            Command::Plan { what, shape } => is_bare(what, *shape),
+            Command::Diff { a, b, .. } => is_bare(a, Shape::Alone) || is_bare(b, Shape::Alone),
+            Command::Run(arguments) => arguments.shape == Shape::Alone,
+            _ => false,
+        }
+    }
+}
+
 fn each_file(files: &[PathBuf], act: impl Fn(&Path) -> Result<(), String>) -> ExitCode {
     let faults: Vec<String> = files.iter().filter_map(|file| act(file).err()).collect();
     faults.iter().for_each(|fault| eprintln!("{fault}"));
@@ -182,6 +199,12 @@ pub fn main() -> ExitCode {
             return ExitCode::from(if error.use_stderr() { 64 } else { 0 });
         }
     };
+    if cli.command.has_bare_seed() {
+        eprintln!(
+            "seedlog-sim: a bare seed runs the old, frozen world of one broker. A seed of `seedlog-sim cluster` needs \
+             --shape cluster"
+        );
+    }
     let done = match cli.command {
         Command::Run(arguments) => campaign::run(&arguments),
         Command::Replay { which, seeds, jobs } => any_world::replay(&which, seeds, jobs),

@@ -26,7 +26,7 @@ pub struct Arguments {
     campaign: Flags,
     /// The world whose plans the seeds draw.
     #[arg(long, value_enum, default_value_t)]
-    shape: Shape,
+    pub shape: Shape,
     /// Seeds at a time.
     #[arg(short, default_value_t = 2)]
     jobs: u64,
