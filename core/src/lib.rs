@@ -5,7 +5,7 @@
 //! each turn with [`shard::Shard::settle`], and carries out the [`contract::Effects`]. `seedlog-node` is the driver
 //! for real sockets and disks, and `seedlog-sim` for simulated ones.
 //!
-//! `docs/architecture.md` has the durability and replication rules, the way of a record, a code map and a glossary.
+//! `docs/architecture.md` has the durability and replication rules, and `docs/code-map.md` a code map and a glossary.
 //!
 //! # Features
 //!

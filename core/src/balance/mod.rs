@@ -69,8 +69,9 @@ impl Load {
     }
 }
 
+/// A broker, and the replicas that the plan has put on it so far.
 #[derive(Clone, Debug)]
-struct Holder {
+struct BrokerReplicas {
     rack: Option<String>,
     state: BrokerState,
     load: Load,
@@ -78,9 +79,9 @@ struct Holder {
     partitions: BTreeSet<usize>,
 }
 
-impl Holder {
-    fn new(rack: Option<String>, state: BrokerState) -> Holder {
-        Holder {
+impl BrokerReplicas {
+    fn new(rack: Option<String>, state: BrokerState) -> BrokerReplicas {
+        BrokerReplicas {
             rack,
             state,
             load: Load::default(),
@@ -93,7 +94,7 @@ impl Holder {
 /// Builds a reassignment plan. A partition is identified by its index in the list given to [`Planner::new`].
 #[derive(Clone, Debug)]
 pub struct Planner {
-    brokers: BTreeMap<NodeId, Holder>,
+    brokers: BTreeMap<NodeId, BrokerReplicas>,
     partitions: Vec<Partition>,
     /// The original replica lists of the partitions that the plan changes.
     originals: BTreeMap<usize, Vec<NodeId>>,
@@ -105,10 +106,10 @@ pub struct Planner {
 impl Planner {
     /// Begins a plan that changes at most `changes_max` partitions. A replica's broker not in `brokers` is draining.
     pub fn new(brokers: Vec<Broker>, partitions: Vec<Partition>, changes_max: usize) -> Planner {
-        let holders = brokers.into_iter();
+        let brokers = brokers.into_iter();
         let mut planner = Planner {
-            brokers: holders
-                .map(|it| (it.node, Holder::new(it.rack, it.state)))
+            brokers: brokers
+                .map(|it| (it.node, BrokerReplicas::new(it.rack, it.state)))
                 .collect(),
             partitions,
             originals: BTreeMap::new(),
@@ -151,13 +152,13 @@ impl Planner {
     fn pick(&self, before: &[NodeId], factor: usize) -> Option<Vec<NodeId>> {
         let mut picked = Vec::new();
         while picked.len() < factor {
-            let may_hold = |(node, it): &(&NodeId, &Holder)| match it.state {
+            let may_hold = |(node, it): &(&NodeId, &BrokerReplicas)| match it.state {
                 _ if picked.contains(*node) => false,
                 BrokerState::Up => true,
                 BrokerState::Down => before.contains(node),
                 BrokerState::Draining => false,
             };
-            let rank = |(node, it): &(&NodeId, &Holder)| {
+            let rank = |(node, it): &(&NodeId, &BrokerReplicas)| {
                 let is_new = !before.contains(node);
                 let is_down = it.state == BrokerState::Down;
                 let load = (it.load.replicas, it.load.bytes);
@@ -197,7 +198,7 @@ impl Planner {
         let partition = &self.partitions[index];
         for (nth, node) in partition.replicas.iter().enumerate() {
             let broker = self.brokers.entry(*node);
-            let broker = broker.or_insert_with(|| Holder::new(None, BrokerState::Draining));
+            let broker = broker.or_insert_with(|| BrokerReplicas::new(None, BrokerState::Draining));
             let of_topic = broker.by_topic.entry(partition.topic).or_default();
             *of_topic = of_topic.counting(nth == 0, partition.bytes, adds);
             broker.load = broker.load.counting(nth == 0, partition.bytes, adds);

@@ -22,8 +22,8 @@ pub use login::{
 };
 pub use queues::QueueReport;
 pub(crate) use queues::{
-    Acknowledgements, DeadLetter, Holder, LogBounds, OpenRange, QueueDatagram, QueueFetch,
-    QueueRequest, QueueSave, QueueSaved, QueueValue,
+    Acknowledgements, DeadLetter, LogBounds, OpenRange, QueueDatagram, QueueFetch, QueueRequest,
+    QueueSave, QueueSaved, QueueValue, Worker,
 };
 pub use report::{JournalReport, PeerReport, QuorumReport};
 pub(crate) use shard_message::{Internal, SessionRequest, ShardParts};
@@ -47,7 +47,7 @@ pub enum Input {
         conn: ConnId,
     },
     /// Reports the bytes of a connection that have arrived and are not decoded. The driver sends it whenever `bytes` or
-    /// `whole` changes.
+    /// `whole` changes. An unchanged report says that the client has sent more, which the driver has left in the socket.
     Receiving {
         /// The connection.
         conn: ConnId,

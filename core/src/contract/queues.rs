@@ -190,7 +190,7 @@ impl Wire for QueueMessage {
 
 /// A member of a share group on one connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Holder {
+pub(crate) struct Worker {
     pub group: Arc<str>,
     pub member: String,
     pub conn: ConnId,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::peer::Datagram;
-use super::queues::{Holder, QueueRequest};
+use super::queues::{QueueRequest, Worker};
 use super::transactions::{TransactionClient, TransactionRef};
 use crate::api::*;
 use crate::batch::Marker;
@@ -197,7 +197,7 @@ pub struct InternalRequest(pub(crate) Internal);
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) enum Internal {
     Session(SessionRequest),
-    Queues(Arc<Holder>, QueueRequest),
+    Queues(Arc<Worker>, QueueRequest),
     /// A queue's fetch of one partition, which ends with the batch that holds the offset before this one.
     ReadUntil(ShardParts, i64),
     /// To the gateway of a ShareFetch: the fetch has acquired so many bytes, and waits for their save. It has no response.

@@ -23,7 +23,7 @@ pub const BLOCK_HEADER: usize = 104;
 pub const BLOCK_MAGIC: u32 = 0x5ed1_0b10;
 /// Marks the file's header page.
 pub const FILE_MAGIC: u64 = 0x5345_4544_4c4f_474a;
-/// Version of the journal's format: "Formats" in `docs/architecture.md`.
+/// Version of the journal's format: see `docs/formats.md`.
 pub const FORMAT_VERSION: u32 = 9;
 
 /// A prefix of a checkpoint file.

@@ -20,7 +20,7 @@ use std::ops::Range;
 use connection::state::{is_produce, Connection};
 use connection::work_list::WorkList;
 use fanout::partial::Sequence;
-use fetch::sessions::Sessions;
+use fetch::session_cache::SessionCache;
 use quotas::buckets::Buckets;
 use recent::RecentSet;
 use request::in_flight::InFlight;
@@ -47,7 +47,7 @@ pub(crate) struct Gateway {
     request_deadlines: Timers<u64>,
     next_token: u64,
     purgatory: Purgatory,
-    sessions: Sessions,
+    sessions: SessionCache,
     share_sessions: BTreeMap<ConnId, ShareSession>,
     shedding: Shedding,
     /// The ids of this shard's block that are not issued yet.
@@ -118,7 +118,7 @@ impl Gateway {
             request_deadlines: Timers::default(),
             next_token: 0,
             purgatory: Purgatory::default(),
-            sessions: Sessions::default(),
+            sessions: SessionCache::default(),
             share_sessions: BTreeMap::new(),
             shedding: Shedding::default(),
             producer_ids: 0..0,

@@ -13,6 +13,7 @@ use crate::turn::Turn;
 #[derive(Clone, Debug)]
 pub(crate) struct Following<L: Ledger> {
     loading: Loading<L>,
+    /// The read of a segment that is in flight.
     read: Option<(OpId, ColdRead)>,
 }
 
@@ -24,15 +25,18 @@ impl<L: Ledger> Following<L> {
         }
     }
 
+    /// The state that results from the records applied so far.
     pub fn hard(&self) -> &L::Hard {
         self.loading.applied().hard()
     }
 
     /// Whether [`Following::step`] has records to apply.
     pub fn is_behind(&self, replica: &Replica) -> bool {
+        let log = replica.log();
+        let applied_end = self.loading.applied().end();
         self.read.is_none()
-            && !replica.log().is_in_doubt_from(self.loading.applied().end())
-            && self.loading.applied().end().max(replica.log().start()) < replica.log().stable_end()
+            && !log.is_in_doubt_from(applied_end)
+            && applied_end.max(log.start()) < log.stable_end()
     }
 
     /// Whether this disk operation is the read in flight.
@@ -52,15 +56,20 @@ impl<L: Ledger> Following<L> {
         replica: &mut Replica,
         result: Option<DiskResult>,
     ) -> Result<(i64, Vec<L::Record>), String> {
-        let mut done = result.and_then(|result| Some((self.read.take()?.1, result)));
+        let mut finished_read = result.and_then(|result| {
+            let (_, read) = self.read.take()?;
+            Some((read, result))
+        });
         if self.read.is_none() && self.loading.applied().end() < replica.log().start() {
-            (self.loading, done) = (Loading::committed_from(replica.log().start()), None);
+            // The next records are gone. The log starts with a snapshot, which replaces the state and any finished read.
+            self.loading = Loading::committed_from(replica.log().start());
+            finished_read = None;
         }
         if planted!(turn, CheckpointedMetadataIsApplied) && self.loading.applied().end() == 0 {
             self.loading = Loading::committed_from(replica.log().tail_start());
         }
         let from = self.loading.applied().end();
-        if let Some((read, result)) = done {
+        if let Some((read, result)) = finished_read {
             self.loading
                 .read_done(replica, &read, result, turn.now.mono)?;
         }
@@ -68,7 +77,8 @@ impl<L: Ledger> Following<L> {
             if let Progress::Read(read) =
                 self.loading.read_to(replica, replica.log().stable_end())?
             {
-                self.read = Some((turn.disk_for(OpOwner::Following, read.request()), read));
+                let op = turn.disk_for(OpOwner::Following, read.request());
+                self.read = Some((op, read));
             }
         }
         let committed = from.max(replica.log().committed());

@@ -55,7 +55,7 @@ impl Followed {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Session {
+struct FetcherSession {
     number: u64,
     /// The sequence numbers of the next datagram to send, and of the next to receive.
     sent: u64,
@@ -80,17 +80,17 @@ struct Session {
     has_small_response: bool,
 }
 
-impl Session {
-    fn new(turn: &Turn, numbers: &mut u64, partitions: BTreeSet<PartitionId>) -> Session {
+impl FetcherSession {
+    fn new(turn: &Turn, numbers: &mut u64, partitions: BTreeSet<PartitionId>) -> FetcherSession {
         *numbers += 1;
         let mut unsent_positions = PartitionSet::default();
         unsent_positions.extend(partitions.iter().copied());
-        Session {
+        FetcherSession {
             number: *numbers,
             heard_at: turn.now.mono,
             unsent_positions,
             partitions,
-            ..Session::default()
+            ..FetcherSession::default()
         }
     }
 
@@ -102,7 +102,7 @@ impl Session {
     }
 
     fn restart(&mut self, turn: &Turn, numbers: &mut u64) {
-        *self = Session::new(turn, numbers, std::mem::take(&mut self.partitions));
+        *self = FetcherSession::new(turn, numbers, std::mem::take(&mut self.partitions));
     }
 
     fn wants_batches(&self) -> bool {
@@ -199,7 +199,7 @@ enum Retry {
 #[derive(Clone, Debug, Default)]
 pub struct Fetcher {
     partitions: DenseMap<PartitionId, Followed>,
-    sessions: BTreeMap<Address, Session>,
+    sessions: BTreeMap<Address, FetcherSession>,
     /// False if no session holds batches or high watermarks, so that a turn need not visit each for them.
     may_have_responses: bool,
     numbers: u64,
@@ -242,7 +242,7 @@ impl Fetcher {
             let session = self
                 .sessions
                 .entry(leader)
-                .or_insert_with(|| Session::new(turn, &mut self.numbers, BTreeSet::new()));
+                .or_insert_with(|| FetcherSession::new(turn, &mut self.numbers, BTreeSet::new()));
             session.partitions.insert(id);
             session.unsent_positions.insert(id);
         }
@@ -391,7 +391,7 @@ impl Fetcher {
         }
     }
 
-    fn session_of(&mut self, id: PartitionId) -> Option<&mut Session> {
+    fn session_of(&mut self, id: PartitionId) -> Option<&mut FetcherSession> {
         self.sessions.get_mut(&self.partitions.get(&id)?.leader)
     }
 
@@ -471,7 +471,7 @@ impl Fetcher {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        let keepalives = self.sessions.values().map(Session::keepalive_at);
+        let keepalives = self.sessions.values().map(FetcherSession::keepalive_at);
         keepalives.chain(self.retries.next()).min()
     }
 

@@ -113,7 +113,7 @@ impl FollowerState {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Session {
+struct FollowerSession {
     number: u64,
     /// The sequence numbers of the next datagram to send, and of the next to receive.
     sent: u64,
@@ -138,7 +138,7 @@ struct Session {
     may_delay_watermarks: bool,
 }
 
-impl Session {
+impl FollowerSession {
     /// Whether the watermarks need a datagram of their own. A follower that wants no batches may lack journal space.
     fn must_send_watermarks(&self, is_handing_over: bool) -> bool {
         let may_wait =
@@ -204,7 +204,7 @@ struct PendingRead {
 /// The sessions of all followers of one shard's leaders.
 #[derive(Clone, Debug, Default)]
 pub struct Server {
-    sessions: BTreeMap<Address, Session>,
+    sessions: BTreeMap<Address, FollowerSession>,
     reads: BTreeMap<OpId, PendingRead>,
     to_poll: PartitionSet,
     throttle: Throttle,
@@ -246,9 +246,9 @@ impl Server {
     pub fn receive(&mut self, turn: &mut Turn, from: Address, me: Address, pull: Pull) {
         let session = self.sessions.entry(from).or_default();
         if pull.session > session.number {
-            *session = Session {
+            *session = FollowerSession {
                 number: pull.session,
-                ..Session::default()
+                ..FollowerSession::default()
             };
         }
         if pull.session < session.number || pull.sequence < session.expected {
@@ -396,7 +396,7 @@ impl Server {
     /// Sends each follower its new batches and high watermarks.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
         let now = turn.now.mono;
-        let is_alive = |it: &Session| now < it.heard_at.plus_millis(SESSION_TIMEOUT_MS);
+        let is_alive = |it: &FollowerSession| now < it.heard_at.plus_millis(SESSION_TIMEOUT_MS);
         let mut alive = 0;
         for (follower, session) in self.sessions.iter_mut().filter(|(_, it)| is_alive(it)) {
             alive += 1;

@@ -99,8 +99,8 @@ impl Shard {
         let storage = &self.storage;
         let sessions = self.requests.fetch_sessions_mut();
         match request {
-            Internal::Queues(holder, request) => {
-                self.queues.receive(turn, storage, caller, holder, request)
+            Internal::Queues(worker, request) => {
+                self.queues.receive(turn, storage, caller, worker, request)
             }
             Internal::Acquired(bytes) => self.gateway.share_acquired(caller.token, bytes),
             Internal::ReadUntil(parts, until) => {

@@ -20,6 +20,8 @@ impl Shard {
         self.gateway.awaits(due);
     }
 
+    /// Components pass each other work through queues, so `run_pending` follows each step that can fill one. Every step
+    /// that can append comes before `storage.settle`, so that the turn's frames share one block.
     fn run_turn(&mut self, now: Now, out: &mut Effects) {
         if self.config.is_quorum() && !self.stopping.is_requested() {
             let turn = turn!(self, now, out);
@@ -30,6 +32,7 @@ impl Shard {
         self.gateway.expire_requests(turn!(self, now, out));
         self.gateway.end_pauses(turn!(self, now, out));
         self.gateway.expire_connections(turn!(self, now, out));
+        // Only this call starts the partitions' parts of requests, and fires the coordinators' timers.
         self.run_pending(now, PARTS_IN_TURN, out);
         if self.storage.is_halted() {
             return;
@@ -46,9 +49,11 @@ impl Shard {
         self.storage.settle(turn!(self, now, out), waited_for);
         if self.stopping.is_requested() {
             self.drain_clients(now, out);
+            // The shard must see its own notice that it has drained before it can halt.
             self.run_pending(now, 0, out);
             self.shut_down(out);
         }
+        // The rest of the turn ends the requests that would otherwise wait, and sends their responses.
         let stopping = self.stopping.is_requested();
         self.gateway.shed_requests(turn!(self, now, out), stopping);
         if self.is_ready() && !stopping {

@@ -1,7 +1,7 @@
 //! Takes a fetch through its partitions, hands out what it has acquired, and parks it if that is nothing.
 
-use super::call::{fetch_of, fetch_response, Call, Part, Phase};
-use super::hosted::{CallId, QueueKey};
+use super::hosted::{PendingId, QueueKey};
+use super::pending::{fetch_of, fetch_response, Part, PendingRequest, Phase};
 use super::Queues;
 use crate::contract::{ShardMessage, ShardResponse};
 use crate::error_code::ErrorCode;
@@ -11,21 +11,21 @@ use crate::turn::Turn;
 
 impl Queues {
     /// Visits the partitions of a fetch until one needs a read, or until the fetch is complete.
-    pub(super) fn advance(&mut self, turn: &mut Turn, storage: &Storage, id: CallId) {
+    pub(super) fn advance(&mut self, turn: &mut Turn, storage: &Storage, id: PendingId) {
         loop {
-            let Some((holder, fetch)) = fetch_of(&mut self.calls, id) else {
+            let Some((worker, fetch)) = fetch_of(&mut self.pending, id) else {
                 return;
             };
             if fetch.phase != Phase::Reading {
                 return;
             }
             let next = fetch.request.partitions.get(fetch.next).copied();
-            let key_of = |partition| QueueKey::new(partition, &holder.group);
+            let key_of = |partition| QueueKey::new(partition, &worker.group);
             let Some((partition, is_added)) = next.filter(|_| fetch.budget.records > 0) else {
                 // This queue may have passed the turn to read to this fetch.
                 self.touched.extend(next.map(|it| key_of(it.0)));
                 fetch.phase = Phase::Saving;
-                self.calls[&id].report_acquired(turn);
+                self.pending[&id].report_acquired(turn);
                 return self.respond_if_saved(turn, id);
             };
             let key = key_of(partition);
@@ -38,12 +38,12 @@ impl Queues {
     }
 
     /// Moves a fetch on from this partition.
-    pub(super) fn leave(&mut self, id: CallId, key: QueueKey, error: ErrorCode) {
-        if let Some(Call {
+    pub(super) fn leave(&mut self, id: PendingId, key: QueueKey, error: ErrorCode) {
+        if let Some(PendingRequest {
             fetch: Some(fetch),
             parts,
             ..
-        }) = self.calls.get_mut(&id)
+        }) = self.pending.get_mut(&id)
         {
             (fetch.next, fetch.from) = (fetch.next + 1, 0);
             // A client ignores the records of a partition with an error.
@@ -63,15 +63,15 @@ impl Queues {
         &mut self,
         turn: &mut Turn,
         storage: &Storage,
-        id: CallId,
+        id: PendingId,
         key: &QueueKey,
         is_added: bool,
     ) -> Result<bool, ErrorCode> {
         let replica = self.leading(turn, storage, key)?;
         self.load(turn, key, replica)?;
         let (now, is_full) = (self.clock.time(), self.is_full());
-        let call = fetch_of(&mut self.calls, id);
-        let Some((hosted, (_, fetch))) = self.all.get_mut(key).zip(call) else {
+        let pending = fetch_of(&mut self.pending, id);
+        let Some((hosted, (_, fetch))) = self.all.get_mut(key).zip(pending) else {
             return Ok(false);
         };
         hosted.used_at = now;
@@ -92,9 +92,9 @@ impl Queues {
     }
 
     /// Starts the locks of the deliveries that are stored, and takes the others back.
-    fn hand_out(&mut self, turn: &Turn, call: &mut Call) {
-        let (now, group) = (self.clock.time(), &call.holder.group);
-        call.parts.retain(|part| {
+    fn hand_out(&mut self, turn: &Turn, pending: &mut PendingRequest) {
+        let (now, group) = (self.clock.time(), &pending.worker.group);
+        pending.parts.retain(|part| {
             let acquired = &part.delivery.acquired;
             let key = QueueKey::new(part.id, group);
             let hosted = self
@@ -121,12 +121,20 @@ impl Queues {
         });
     }
 
-    /// Responds to a fetch that was removed from the calls, and puts it back if it parks.
-    pub(super) fn respond_to_fetch(&mut self, turn: &mut Turn, id: CallId, mut call: Call) {
-        self.hand_out(turn, &mut call);
-        let (parts, group) = (std::mem::take(&mut call.parts), call.holder.group.clone());
+    /// Responds to a fetch that was removed from the requests, and puts it back if it parks.
+    pub(super) fn respond_to_fetch(
+        &mut self,
+        turn: &mut Turn,
+        id: PendingId,
+        mut pending: PendingRequest,
+    ) {
+        self.hand_out(turn, &mut pending);
+        let (parts, group) = (
+            std::mem::take(&mut pending.parts),
+            pending.worker.group.clone(),
+        );
         let key = |id| QueueKey::new(id, &group);
-        let Some(fetch) = &mut call.fetch else {
+        let Some(fetch) = &mut pending.fetch else {
             return;
         };
         if let Some(&(partition, _)) = fetch.request.partitions.get(fetch.next) {
@@ -139,9 +147,9 @@ impl Queues {
         let parks =
             fetch.request.may_park && parts.iter().all(|it| it.delivery.acquired.is_empty());
         let mut failed = Vec::from_iter(parts.iter().map(|it| it.id));
-        turn.respond(call.caller, ShardResponse::Admin(fetch_response(parts)));
+        turn.respond(pending.caller, ShardResponse::Admin(fetch_response(parts)));
         if !parks {
-            self.fetches.remove(&call.caller);
+            self.fetches.remove(&pending.caller);
             return;
         }
         // A queue that cannot be read would wake the fetch again and again.
@@ -150,7 +158,7 @@ impl Queues {
             .request
             .partitions
             .retain(|it| failed.binary_search(&it.0).is_err());
-        (fetch.phase, call.unsaved) = (Phase::Parked, 0);
+        (fetch.phase, pending.unsaved) = (Phase::Parked, 0);
         let mut unloaded = None;
         for (partition, _) in &fetch.request.partitions {
             match self.all.get_mut(&key(*partition)) {
@@ -159,17 +167,17 @@ impl Queues {
             }
             self.touched.insert(key(*partition));
         }
-        self.calls.insert(id, call);
+        self.pending.insert(id, pending);
         unloaded.into_iter().for_each(|it| self.wake(turn, id, it));
     }
 
     /// Removes a parked fetch from all its queues.
-    fn unpark(&mut self, id: CallId) {
-        let Some((holder, fetch)) = fetch_of(&mut self.calls, id) else {
+    fn unpark(&mut self, id: PendingId) {
+        let Some((worker, fetch)) = fetch_of(&mut self.pending, id) else {
             return;
         };
         for (partition, _) in std::mem::take(&mut fetch.request.partitions) {
-            let key = QueueKey::new(partition, &holder.group);
+            let key = QueueKey::new(partition, &worker.group);
             // The last one to leave lets the queue set its timer for eviction.
             if self
                 .all
@@ -182,13 +190,13 @@ impl Queues {
     }
 
     /// Tells a parked fetch's gateway to start another round.
-    pub(super) fn wake(&mut self, turn: &mut Turn, id: CallId, by: PartitionId) {
+    pub(super) fn wake(&mut self, turn: &mut Turn, id: PendingId, by: PartitionId) {
         self.unpark(id);
-        if let Some(Call {
+        if let Some(PendingRequest {
             caller,
             fetch: Some(fetch),
             ..
-        }) = self.calls.get_mut(&id)
+        }) = self.pending.get_mut(&id)
         {
             fetch.phase = Phase::Woken(by);
             turn.send_to_shard(
@@ -206,12 +214,12 @@ impl Queues {
             return;
         };
         self.begin(turn);
-        let Some(Call {
-            holder,
+        let Some(PendingRequest {
+            worker,
             parts,
             fetch: Some(fetch),
             ..
-        }) = self.calls.get_mut(&id)
+        }) = self.pending.get_mut(&id)
         else {
             return;
         };
@@ -223,7 +231,7 @@ impl Queues {
             }
             Phase::Parked => self.unpark(id),
             Phase::Woken(partition) => {
-                let key = QueueKey::new(partition, &holder.group);
+                let key = QueueKey::new(partition, &worker.group);
                 if self
                     .all
                     .get_mut(&key)
@@ -233,6 +241,6 @@ impl Queues {
                 }
             }
         }
-        self.calls.remove(&id);
+        self.pending.remove(&id);
     }
 }

@@ -1,4 +1,4 @@
-//! A queue on the shard that leads its partition: its state, its save in flight, and the calls that wait for it.
+//! A queue on the shard that leads its partition: its state, its save in flight, and the requests that wait for it.
 //!
 //! | from | when | to |
 //! |---|---|---|
@@ -42,7 +42,7 @@ const OPEN_OFFSET_BYTES: u64 = 160;
 /// The error of a partition for which there is no memory. Java throws on every more specific code.
 pub const NO_MEMORY: ErrorCode = ErrorCode::UnknownServerError;
 
-pub type CallId = u64;
+pub type PendingId = u64;
 
 /// A queue's name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,11 +79,11 @@ struct Saving {
     backoff: Backoff,
 }
 
-/// A part of a call that waits until so many [`Queue::changes`] are stored.
+/// A part of a request that waits until so many [`Queue::changes`] are stored.
 #[derive(Clone, Copy, Debug)]
 pub struct Waiter {
     pub changes: u64,
-    pub call: CallId,
+    pub pending: PendingId,
     pub part: usize,
 }
 
@@ -109,11 +109,11 @@ pub struct Hosted {
     pub(super) exhausted: Option<(i64, i64)>,
     pub(super) waiters: VecDeque<Waiter>,
     /// The fetch whose read is running, and those that wait for their turn.
-    pub(super) reader: Option<CallId>,
-    pub(super) readers: VecDeque<CallId>,
+    pub(super) reader: Option<PendingId>,
+    pub(super) readers: VecDeque<PendingId>,
     /// The fetches that wait for a record. They are woken one at a time, and `woken` has not come back yet.
-    pub(super) parked: BTreeSet<CallId>,
-    pub(super) woken: Option<CallId>,
+    pub(super) parked: BTreeSet<PendingId>,
+    pub(super) woken: Option<PendingId>,
     pub(super) used_at: Instant,
     /// The deadline and the open offsets that [`super::Queues`] has last recorded.
     pub(super) timer_at: Option<Instant>,
@@ -272,11 +272,12 @@ impl Hosted {
 
     /// When the queue leaves memory, if nothing needs it.
     pub fn evict_at(&self) -> Option<Instant> {
-        let has_calls = self.reader.is_some()
+        let has_requests = self.reader.is_some()
             || self.woken.is_some()
             || !self.readers.is_empty()
             || !self.parked.is_empty();
-        let is_needed = has_calls || self.is_dirty() || self.queue().is_some_and(Queue::has_locks);
+        let is_needed =
+            has_requests || self.is_dirty() || self.queue().is_some_and(Queue::has_locks);
         let idle_ms = self.queue().map_or(CHECK_MS, |_| IDLE_MS);
         (!is_needed).then(|| self.used_at.plus_millis(idle_ms))
     }

@@ -4,25 +4,25 @@
 //!
 //! 1. The partition's leader decides who gets which record, and holds the locks in memory (`queue.rs`).
 //! 2. The group's coordinator stores each queue as one value, by compare-and-swap (`saves.rs`, `group/share/`).
-//! 3. No record and no confirmation leaves before that value is committed (`calls.rs`).
+//! 3. No record and no confirmation leaves before that value is committed (`requests.rs`).
 //!
 //! This component reads no records itself. It reads through `requests/`, as a gateway does. Start at `queue.rs`.
 
 mod batches;
-mod call;
-mod calls;
 mod fetches;
 mod hosted;
+mod pending;
 mod polling;
 mod queue;
 mod reads;
+mod requests;
 mod saves;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use call::Call;
-use hosted::{bytes_of, CallId, Hosted, QueueKey};
+use hosted::{bytes_of, Hosted, PendingId, QueueKey};
+use pending::PendingRequest;
 use queue::Plan;
 
 use crate::contract::QueueReport;
@@ -54,18 +54,18 @@ struct Read {
 pub struct Queues {
     all: BTreeMap<QueueKey, Hosted>,
     by_group: BTreeSet<(Arc<str>, PartitionId)>,
-    calls: BTreeMap<CallId, Call>,
+    pending: BTreeMap<PendingId, PendingRequest>,
     /// The fetch of each caller, which has one at a time.
-    fetches: BTreeMap<Caller, CallId>,
+    fetches: BTreeMap<Caller, PendingId>,
     reads: BTreeMap<u64, Read>,
     /// The fetches that can go on, and the queues that may have changed.
-    runnable: VecDeque<CallId>,
+    runnable: VecDeque<PendingId>,
     touched: BTreeSet<QueueKey>,
     /// It does not count a stall of this broker, so that no lock expires because its holder was not heard.
     clock: Clock,
     timers: Timers<QueueKey>,
-    call_deadlines: Timers<CallId>,
-    /// Numbers the calls, reads, saves and generations.
+    request_deadlines: Timers<PendingId>,
+    /// Numbers the requests, reads, saves and generations.
     last_number: u64,
     draws: Stream,
     /// This shard's part of `max.queue.bytes`, and the metadata offset that it is from.
@@ -79,14 +79,14 @@ impl Queues {
         Queues {
             all: BTreeMap::new(),
             by_group: BTreeSet::new(),
-            calls: BTreeMap::new(),
+            pending: BTreeMap::new(),
             fetches: BTreeMap::new(),
             reads: BTreeMap::new(),
             runnable: VecDeque::new(),
             touched: BTreeSet::new(),
             clock: Clock::new(now),
             timers: Timers::default(),
-            call_deadlines: Timers::default(),
+            request_deadlines: Timers::default(),
             last_number: 0,
             draws,
             bytes_max: (0, -1),
@@ -142,7 +142,7 @@ impl Queues {
             return None;
         }
         // Parked fetches alone set no timer, and the clock must still be read.
-        let at = earliest([self.timers.next(), self.call_deadlines.next()]);
+        let at = earliest([self.timers.next(), self.request_deadlines.next()]);
         Some(self.clock.wake_at(at.unwrap_or(Instant(u64::MAX)), true))
     }
 
@@ -150,9 +150,9 @@ impl Queues {
         self.report
     }
 
-    /// Counts the calls and reads, of which a shard at rest has none.
+    /// Counts the requests and reads, of which a shard at rest has none.
     pub fn unfinished(&self) -> usize {
-        self.calls.len() + self.fetches.len() + self.reads.len() + self.call_deadlines.len()
+        self.pending.len() + self.fetches.len() + self.reads.len() + self.request_deadlines.len()
     }
 
     /// Panics if an invariant is broken.
@@ -164,10 +164,10 @@ impl Queues {
                 sums.0 + it.counted_open,
                 sums.1 + bytes_of(key, it.counted_open),
             );
-            let mut calls = it.readers.iter().chain(&it.parked).chain(&it.woken);
+            let mut pending = it.readers.iter().chain(&it.parked).chain(&it.woken);
             assert!(
-                calls.all(|it| self.calls.contains_key(it)),
-                "{key:?} waits for a call that has ended"
+                pending.all(|it| self.pending.contains_key(it)),
+                "{key:?} waits for a request that has ended"
             );
         }
         assert_eq!(

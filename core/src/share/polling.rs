@@ -13,8 +13,8 @@ impl Queues {
     /// Continues one fetch, or else follows up on one queue.
     pub fn run(&mut self, turn: &mut Turn, storage: &Storage) {
         self.begin(turn);
-        if let Some(call) = self.runnable.pop_front() {
-            self.advance(turn, storage, call);
+        if let Some(pending) = self.runnable.pop_front() {
+            self.advance(turn, storage, pending);
         } else if let Some(key) = self.touched.pop_first() {
             self.poll(turn, storage, &key);
         }
@@ -69,7 +69,7 @@ impl Queues {
     }
 
     pub(super) fn unload(&mut self, turn: &mut Turn, key: &QueueKey) {
-        self.void_calls(turn, key);
+        self.void_requests(turn, key);
         let Some(it) = self.all.remove(key) else {
             return;
         };
@@ -78,13 +78,13 @@ impl Queues {
         self.report.queues -= 1;
         self.report.open -= it.counted_open;
         self.report.bytes -= bytes_of(key, it.counted_open);
-        for call in it.parked {
-            self.wake(turn, call, key.id);
+        for pending in it.parked {
+            self.wake(turn, pending, key.id);
         }
     }
 
-    /// Fails the calls that wait for this queue's saves, and makes its readers plan again.
-    pub(super) fn void_calls(&mut self, turn: &mut Turn, key: &QueueKey) {
+    /// Fails the requests that wait for this queue's saves, and makes its readers plan again.
+    pub(super) fn void_requests(&mut self, turn: &mut Turn, key: &QueueKey) {
         let Some(it) = self.all.get_mut(key) else {
             return;
         };
@@ -134,16 +134,16 @@ impl Queues {
         ]);
         self.timers
             .shift(std::mem::replace(&mut it.timer_at, at), at, key.clone());
-        if let Some(call) = woken {
-            self.wake(turn, call, key.id);
+        if let Some(pending) = woken {
+            self.wake(turn, pending, key.id);
         }
     }
 
-    /// Ends a turn: ends the calls and locks that have timed out, and sends the saves that are due.
+    /// Ends a turn: ends the requests and locks that have timed out, and sends the saves that are due.
     pub fn settle(&mut self, turn: &mut Turn, storage: &Storage) {
         let now = self.begin(turn);
-        while let Some(call) = self.call_deadlines.pop_due(now) {
-            self.respond(turn, call);
+        while let Some(pending) = self.request_deadlines.pop_due(now) {
+            self.respond(turn, pending);
         }
         let mut due = Vec::new();
         while let Some(key) = self.timers.pop_due(now) {
@@ -172,7 +172,7 @@ impl Queues {
         self.send_saves(turn, storage, due);
     }
 
-    /// Responds to all calls, and drops the locks without ending their attempts. A shutdown discards no record.
+    /// Responds to all requests, and drops the locks without ending their attempts. A shutdown discards no record.
     pub fn stop(&mut self, turn: &mut Turn) {
         self.is_stopped = true;
         for key in Vec::from_iter(self.all.keys().cloned()) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::api::AcknowledgeType;
-use crate::contract::{DeadLetter, Holder, OpenRange, QueueReport, QueueValue};
+use crate::contract::{DeadLetter, OpenRange, QueueReport, QueueValue, Worker};
 use crate::error_code::ErrorCode;
 use crate::image::ShareConfig;
 use crate::time::Instant;
@@ -21,7 +21,7 @@ fn overlap(one: &Range<i64>, other: &Range<i64>) -> Range<i64> {
 
 #[derive(Clone, Debug, PartialEq)]
 struct Lock {
-    holder: Arc<Holder>,
+    worker: Arc<Worker>,
     /// `None` while the delivery waits for its save.
     expires_at: Option<Instant>,
 }
@@ -39,9 +39,9 @@ impl Span {
     }
 
     /// The holder, once the offsets have been delivered to it.
-    fn holder(&self) -> Option<&Holder> {
+    fn worker(&self) -> Option<&Worker> {
         let lock = self.lock.as_ref().filter(|it| it.expires_at.is_some());
-        lock.map(|it| &*it.holder)
+        lock.map(|it| &*it.worker)
     }
 
     fn is_available(&self, budget: &Budget) -> bool {
@@ -258,7 +258,7 @@ impl Queue {
         offsets: Range<i64>,
         plan: &Plan,
         budget: &Budget,
-        holder: &Arc<Holder>,
+        worker: &Arc<Worker>,
         config: &ShareConfig,
     ) -> (Vec<OpenRange>, bool) {
         let mut left = if budget.is_record_limit {
@@ -281,7 +281,7 @@ impl Queue {
             }
         }
         let lock = Some(Lock {
-            holder: holder.clone(),
+            worker: worker.clone(),
             expires_at: None,
         });
         let mut acquired = Vec::new();
@@ -350,7 +350,7 @@ impl Queue {
     /// Whether this member holds all of these offsets.
     fn is_held(&self, offsets: &Range<i64>, member: &str) -> bool {
         let spans = self.spans[self.window(offsets)].iter();
-        let own = spans.filter(|it| it.holder().is_some_and(|it| it.member == member));
+        let own = spans.filter(|it| it.worker().is_some_and(|it| it.member == member));
         own.map(|it| len(&overlap(&it.range.offsets, offsets)))
             .sum::<u64>()
             == len(offsets)
@@ -405,12 +405,12 @@ impl Queue {
     /// Releases the offsets that have been delivered to the holders that `is_gone` names.
     pub fn release_held(
         &mut self,
-        is_gone: impl Fn(&Holder) -> bool,
+        is_gone: impl Fn(&Worker) -> bool,
         config: &ShareConfig,
         report: &mut QueueReport,
     ) {
         self.update_in(0..self.end, |span| {
-            !span.holder().is_some_and(&is_gone) || {
+            !span.worker().is_some_and(&is_gone) || {
                 report.released += span.len();
                 span.release(config, report)
             }

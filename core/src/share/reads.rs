@@ -1,8 +1,8 @@
 //! Reads a queue's records and looks up its start, by requests to its own shard.
 
 use super::batches::Acquisition;
-use super::call::{fetch_of, Part, Phase};
-use super::hosted::{CallId, QueueKey, State};
+use super::hosted::{PendingId, QueueKey, State};
+use super::pending::{fetch_of, Part, Phase};
 use super::queue::{Plan, Queue};
 use super::{Queues, Read, FIRST_READ_TOKEN};
 use crate::api::{PartitionFetch, PartitionFetched, PartitionOffset, PartitionOffsetQuery};
@@ -50,12 +50,12 @@ impl Queues {
         &mut self,
         turn: &mut Turn,
         key: &QueueKey,
-        id: CallId,
+        id: PendingId,
         plan: Plan,
         replica: &Replica,
     ) {
-        let call = fetch_of(&mut self.calls, id);
-        let Some((hosted, (holder, fetch))) = self.all.get(key).zip(call) else {
+        let pending = fetch_of(&mut self.pending, id);
+        let Some((hosted, (worker, fetch))) = self.all.get(key).zip(pending) else {
             return;
         };
         let wanted = PartitionFetch {
@@ -75,7 +75,7 @@ impl Queues {
             plan: Some(plan),
             end: hosted.visible_end(replica),
         };
-        let conn = holder.conn;
+        let conn = worker.conn;
         self.ask(turn, read, conn, request);
     }
 
@@ -164,7 +164,7 @@ impl Queues {
         else {
             return;
         };
-        let Some((holder, fetch)) = fetch_of(&mut self.calls, id) else {
+        let Some((worker, fetch)) = fetch_of(&mut self.pending, id) else {
             return;
         };
         if fetch.phase != Phase::Reading {
@@ -190,7 +190,7 @@ impl Queues {
             queue,
             budget: &mut fetch.budget,
             plan,
-            holder,
+            worker,
             config,
             knobs: turn.knobs(),
         };

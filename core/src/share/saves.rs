@@ -79,7 +79,7 @@ impl Queues {
             return;
         };
         if hosted.saved(response, is_full, now, &mut self.report) {
-            self.void_calls(turn, &key);
+            self.void_requests(turn, &key);
             let generation = self.next_number();
             if let Some(hosted) = self.all.get_mut(&key) {
                 hosted.adopt(turn, response, replica, generation);

@@ -315,7 +315,7 @@ impl Storage {
         assert_eq!(freed, None, "a block that is needed may be overwritten");
     }
 
-    /// Panics if the index over all replicas disagrees with the replicas.
+    /// Panics if the totals over all replicas disagree with the replicas.
     pub fn check_index(&self) {
         self.replicas.check();
     }

@@ -80,7 +80,7 @@ pub type Partition = (String, i32);
 #[derive(Debug)]
 pub enum Query {
     /// A Kafka request, handled as if a client with every right had sent it.
-    Call(Box<Request>, Sender<Response>),
+    Request(Box<Request>, Sender<Response>),
     /// The high watermarks of these partitions, from any broker. The shard drops the sender after the last.
     HighWatermarks(Vec<Partition>, Sender<(Partition, i64)>),
     /// The shard's state and counters. A shard that does not serve drops the sender.

@@ -9,8 +9,8 @@ use hyper::Method;
 use seedlog_base::config::http::{is_origin, HttpOptions};
 use seedlog_base::config::listeners::Listener;
 
-use super::call::{header, is_browser};
 use super::error::ApiError;
+use super::http_request::{header, is_browser};
 
 const ALLOWED_HEADERS: &str =
     "Accept, Authorization, Content-Encoding, Content-Type, Idempotency-Key, Last-Event-ID, Seedlog-Producer, Seedlog-Sequence";

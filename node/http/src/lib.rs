@@ -11,12 +11,12 @@
 mod admin;
 mod body;
 mod brokers;
-mod call;
 mod client;
 mod console;
 mod consumers;
 mod error;
 mod guard;
+mod http_request;
 mod json;
 mod login;
 mod login_tokens;

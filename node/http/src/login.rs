@@ -39,7 +39,7 @@ pub struct Logins {
 
 /// What a client has shown, so that a long response can check it again.
 #[derive(Clone)]
-pub struct Session {
+pub struct LoginSession {
     logins: Rc<Logins>,
     origin: Origin,
     sasl: Option<(Mechanism, Bytes)>,
@@ -189,14 +189,14 @@ impl Logins {
     }
 }
 
-impl Session {
+impl LoginSession {
     /// A listener without mechanisms ignores `Authorization`, which may be meant for a proxy in front of it.
     pub fn new(
         logins: Rc<Logins>,
         origin: Origin,
         offered: &[Mechanism],
         authorization: Option<&str>,
-    ) -> Result<Session, ApiError> {
+    ) -> Result<LoginSession, ApiError> {
         let (token, sasl) = match authorization.and_then(|it| it.strip_prefix("Console ")) {
             _ if offered.is_empty() => (None, None),
             Some(token) => {
@@ -205,7 +205,7 @@ impl Session {
             }
             None => (None, Some(sasl_message(offered, authorization)?)),
         };
-        Ok(Session {
+        Ok(LoginSession {
             logins,
             origin,
             sasl,
@@ -256,7 +256,7 @@ impl Session {
         }
     }
 
-    /// Waits until [`Session::identity`] must be checked again.
+    /// Waits until [`LoginSession::identity`] must be checked again.
     pub async fn expired(&self) {
         let Some(sasl) = &self.sasl else {
             return std::future::pending().await;

@@ -8,7 +8,7 @@ use seedlog_client::filter::Filter;
 use seedlog_net::records::Borrowed;
 use serde_json::value::RawValue;
 
-use super::call::Format;
+use super::http_request::Format;
 use super::json;
 
 /// The default of `max_bytes`.

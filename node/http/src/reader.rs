@@ -24,9 +24,9 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, sleep_until, Instant};
 
-use super::call::Limits;
 use super::client::{Client, BACKOFF};
 use super::error::{check, ApiError};
+use super::http_request::Limits;
 use super::page::Page;
 use super::workers;
 

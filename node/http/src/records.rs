@@ -6,8 +6,8 @@ use seedlog_client::position::as_time;
 use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
 use tokio::time::Instant;
 
-use super::call::{Call, Format};
 use super::error::ApiError;
+use super::http_request::{Format, HttpRequest};
 use super::page::{self, Framing, Page};
 use super::reader::Reader;
 use super::reply::Reply;
@@ -16,8 +16,8 @@ use super::reply::Reply;
 const TIMEOUT_MS: (i64, i64) = (1_000, 30_000);
 
 /// Until when a poll may wait for its first record.
-pub fn deadline(call: &Call) -> Result<Instant, ApiError> {
-    let millis = call
+pub fn deadline(http: &HttpRequest) -> Result<Instant, ApiError> {
+    let millis = http
         .limit("timeout")?
         .unwrap_or(TIMEOUT_MS.0)
         .min(TIMEOUT_MS.1);
@@ -25,21 +25,21 @@ pub fn deadline(call: &Call) -> Result<Instant, ApiError> {
 }
 
 /// An empty page with the limits of this poll.
-pub fn page(call: &Call, format: Format) -> Result<Page, ApiError> {
-    let max_bytes = call
+pub fn page(http: &HttpRequest, format: Format) -> Result<Page, ApiError> {
+    let max_bytes = http
         .limit("max_bytes")?
         .map_or(page::BYTES, |it| it as usize);
-    let max_records = call
+    let max_records = http
         .number("max_records")?
         .map_or(usize::MAX, |it| it as usize);
     Ok(Page::new(format, Framing::Array, max_bytes, max_records))
 }
 
-pub async fn read(mut call: Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
-    call.client.isolation = call.isolation()?;
-    let call = &call;
-    let (client, deadline, mut page) = (&call.client, deadline(call)?, page(call, call.format()?)?);
-    let (offset, timestamp) = (call.number("offset")?, call.number("timestamp")?);
+pub async fn read(mut http: HttpRequest, topic: &str, index: i32) -> Result<Reply, ApiError> {
+    http.client.isolation = http.isolation()?;
+    let http = &http;
+    let (client, deadline, mut page) = (&http.client, deadline(http)?, page(http, http.format()?)?);
+    let (offset, timestamp) = (http.number("offset")?, http.number("timestamp")?);
     client.partition(topic, index).await?;
     let at = async |time| (client.offset(topic, index, time).await).map(|it| it.unwrap_or(0));
     let offset = match (offset, timestamp) {
@@ -47,14 +47,14 @@ pub async fn read(mut call: Call, topic: &str, index: i32) -> Result<Reply, ApiE
         (Some(offset), None) => offset,
         (None, time) => at(time.unwrap_or(EARLIEST)).await?,
     };
-    let reader = Reader::new(call.limits.clone());
+    let reader = Reader::new(http.limits.clone());
     let mut positions = Offsets::from([(TopicPartition::new(topic, index), offset)]);
     let mut stream = None;
     loop {
         let before = positions.clone();
         let obstacles = reader.read(client, &mut positions, &mut page).await?;
         if !page.is_empty() {
-            return call.encoded(page.finish());
+            return http.encoded(page.finish());
         }
         if !obstacles.out_of_range.is_empty() {
             let (start, end) = (at(EARLIEST).await?, at(LATEST).await?);
@@ -72,13 +72,13 @@ pub async fn read(mut call: Call, topic: &str, index: i32) -> Result<Reply, ApiE
         let Some(left) = deadline.checked_duration_since(Instant::now()) else {
             return obstacles
                 .passing
-                .map_or_else(|| call.encoded(page.finish()), Err);
+                .map_or_else(|| http.encoded(page.finish()), Err);
         };
         if stream.is_none() {
-            stream = Some(call.limits.open_stream()?);
+            stream = Some(http.limits.open_stream()?);
         }
         reader.wait(client, &positions, left).await;
         client.brokers.check_running()?;
-        call.session.identity().await?;
+        http.session.identity().await?;
     }
 }

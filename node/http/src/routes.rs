@@ -21,12 +21,12 @@ use seedlog_handle::permit::ConnectionPermit;
 use seedlog_handle::Handle;
 
 use super::brokers::Brokers;
-use super::call::{header, Call, Limits, BINARY_V2, JSON_V2, TEXT_V2, V2};
 use super::client::Client;
 use super::console::{self, Console};
 use super::consumers::Consumers;
 use super::error::ApiError;
-use super::login::{self, Logins, Session};
+use super::http_request::{header, HttpRequest, Limits, BINARY_V2, JSON_V2, TEXT_V2, V2};
+use super::login::{self, LoginSession, Logins};
 use super::memory::Charge;
 use super::path::{PartitionPath, Route};
 use super::produce::{self, Producer};
@@ -106,7 +106,7 @@ fn opens_console(head: &Parts) -> bool {
         && !header(&head.headers, ACCEPT).is_some_and(|it| it.contains("json"))
 }
 
-/// See [`Call::base_url`]. `host` is the request's.
+/// See [`HttpRequest::base_url`]. `host` is the request's.
 fn base_url(listener: &Listener, options: &HttpOptions, host: &str) -> String {
     let own_scheme = if listener.has_tls { "https" } else { "http" };
     let scheme = options.advertised_scheme.unwrap_or(own_scheme);
@@ -227,7 +227,7 @@ impl Router {
         let base_url = base_url(listener, options, host);
         let served = match self.log_in(peer, &head).await {
             Ok((session, identity)) => {
-                let call = Call {
+                let http = HttpRequest {
                     client: Client::new(self.brokers.clone(), identity),
                     limits: self.limits.clone(),
                     session,
@@ -238,7 +238,7 @@ impl Router {
                     body,
                     charge: Charge::default(),
                 };
-                self.route(call, route).await
+                self.route(http, route).await
             }
             Err(error) => Err(error),
         };
@@ -279,10 +279,14 @@ impl Router {
     }
 
     /// Authenticates a request, and checks that this broker can serve it.
-    async fn log_in(&self, peer: &Peer, head: &Parts) -> Result<(Session, Identity), ApiError> {
+    async fn log_in(
+        &self,
+        peer: &Peer,
+        head: &Parts,
+    ) -> Result<(LoginSession, Identity), ApiError> {
         let listener = &self.listeners[peer.origin.listener];
         let authorization = header(&head.headers, AUTHORIZATION);
-        let session = Session::new(
+        let session = LoginSession::new(
             self.logins.clone(),
             peer.origin.clone(),
             &listener.mechanisms,
@@ -301,67 +305,67 @@ impl Router {
     }
 
     /// Each handler is boxed, so that a request's future is no larger than its own handler needs.
-    async fn route(&self, call: Call, route: Route<'_>) -> Result<Reply, ApiError> {
+    async fn route(&self, http: HttpRequest, route: Route<'_>) -> Result<Reply, ApiError> {
         let producer = &self.producer;
-        let is_post = call.head.method == Method::POST;
+        let is_post = http.head.method == Method::POST;
         match route {
             Route::Topic(topic) if is_post => {
-                Box::pin(produce::v2::produce(producer, call, topic, None)).await
+                Box::pin(produce::v2::produce(producer, http, topic, None)).await
             }
             Route::Partition(it) if is_post => {
                 let index = Some(partition_index(it)?);
-                Box::pin(produce::v2::produce(producer, call, it.topic, index)).await
+                Box::pin(produce::v2::produce(producer, http, it.topic, index)).await
             }
             Route::RecordsV3 {
                 cluster,
                 topic,
                 is_batch,
             } => {
-                topics::check_cluster(&call, cluster)?;
+                topics::check_cluster(&http, cluster)?;
                 if is_batch {
-                    Box::pin(produce::v3::produce_batch(producer, call, topic)).await
+                    Box::pin(produce::v3::produce_batch(producer, http, topic)).await
                 } else {
-                    Box::pin(produce::v3::produce(producer, call, topic)).await
+                    Box::pin(produce::v3::produce(producer, http, topic)).await
                 }
             }
             Route::Admin { cluster, resource } => {
-                topics::check_cluster(&call, cluster)?;
-                Box::pin(admin::route(call, resource)).await
+                topics::check_cluster(&http, cluster)?;
+                Box::pin(admin::route(http, resource)).await
             }
-            Route::TopicRecords(topic) => Box::pin(search::stream(call, topic)).await,
-            Route::Search(topic) => Box::pin(search::page(call, topic)).await,
+            Route::TopicRecords(topic) => Box::pin(search::stream(http, topic)).await,
+            Route::Search(topic) => Box::pin(search::page(http, topic)).await,
             Route::ConsoleToken if is_post => {
-                let token = call
+                let token = http
                     .session
-                    .issue_token(call.client.identity.principal.clone())?;
-                call.json(&serde_json::json!({"token": token}))
+                    .issue_token(http.client.identity.principal.clone())?;
+                http.json(&serde_json::json!({"token": token}))
             }
             Route::ConsoleToken => {
-                call.session.revoke_token();
+                http.session.revoke_token();
                 Ok(reply::no_content())
             }
-            Route::Group(group) => Box::pin(self.consumers.create(call, group)).await,
-            Route::Instance(it) => Box::pin(self.consumers.route(call, it)).await,
+            Route::Group(group) => Box::pin(self.consumers.create(http, group)).await,
+            Route::Instance(it) => Box::pin(self.consumers.route(http, it)).await,
             Route::Receive { group, topic } => {
-                Box::pin(queues::receive(&self.memberships, &call, group, topic)).await
+                Box::pin(queues::receive(&self.memberships, &http, group, topic)).await
             }
-            Route::Acknowledge(group) => Box::pin(queues::acknowledge(call, group)).await,
-            Route::ConsoleApi(rest) => Box::pin(self.console.route(&call, rest)).await,
-            Route::Brokers => Box::pin(topics::brokers(&call)).await,
-            Route::Producers => Box::pin(produce::new_producer(&call)).await,
-            Route::Clusters(id) => topics::clusters(&call, id),
-            Route::Topics => Box::pin(topics::names(&call)).await,
-            Route::Topic(topic) => Box::pin(topics::topic(&call, topic)).await,
-            Route::Events(topic) => Box::pin(tail::open(call, topic)).await,
-            Route::Partitions(topic) => Box::pin(topics::partitions(&call, topic)).await,
+            Route::Acknowledge(group) => Box::pin(queues::acknowledge(http, group)).await,
+            Route::ConsoleApi(rest) => Box::pin(self.console.route(&http, rest)).await,
+            Route::Brokers => Box::pin(topics::brokers(&http)).await,
+            Route::Producers => Box::pin(produce::new_producer(&http)).await,
+            Route::Clusters(id) => topics::clusters(&http, id),
+            Route::Topics => Box::pin(topics::names(&http)).await,
+            Route::Topic(topic) => Box::pin(topics::topic(&http, topic)).await,
+            Route::Events(topic) => Box::pin(tail::open(http, topic)).await,
+            Route::Partitions(topic) => Box::pin(topics::partitions(&http, topic)).await,
             Route::Partition(it) => {
-                Box::pin(topics::partition(&call, it.topic, partition_index(it)?)).await
+                Box::pin(topics::partition(&http, it.topic, partition_index(it)?)).await
             }
             Route::PartitionOffsets(it) => {
-                Box::pin(topics::offsets(&call, it.topic, partition_index(it)?)).await
+                Box::pin(topics::offsets(&http, it.topic, partition_index(it)?)).await
             }
             Route::PartitionRecords(it) => {
-                Box::pin(records::read(call, it.topic, partition_index(it)?)).await
+                Box::pin(records::read(http, it.topic, partition_index(it)?)).await
             }
             Route::Root | Route::OpenApi | Route::Health | Route::ConsoleFile => Ok(no_route(&[])),
         }

@@ -19,10 +19,10 @@ use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, Instant};
 
-use super::call::{Call, Format, Limits};
 use super::client::Client;
 use super::error::ApiError;
-use super::login::Session;
+use super::http_request::{Format, HttpRequest, Limits};
+use super::login::LoginSession;
 use super::page::{self, Framing, Page};
 use super::reader::Reader;
 use super::reply::{self, Reply};
@@ -39,7 +39,7 @@ const EVENT_STREAM: &str = "text/event-stream";
 
 struct Tail {
     client: Client,
-    session: Session,
+    session: LoginSession,
     limits: Rc<Limits>,
     reader: Reader,
     topic: String,
@@ -77,8 +77,8 @@ fn parse_id(text: &str) -> Option<(&str, Vec<(i32, i64)>)> {
     Some((topic_id, rest.split(',').map(pair).collect::<Option<_>>()?))
 }
 
-fn start_time(call: &Call) -> Result<i64, ApiError> {
-    match call.parameter::<String>("from", "")?.as_deref() {
+fn start_time(http: &HttpRequest) -> Result<i64, ApiError> {
+    match http.parameter::<String>("from", "")?.as_deref() {
         None | Some("end") => Ok(LATEST),
         Some("start") => Ok(EARLIEST),
         Some(time) => time.parse().ok().filter(|it| *it >= 0).ok_or_else(|| {
@@ -102,17 +102,17 @@ pub fn refusal(error: &ApiError) -> Reply {
     reply
 }
 
-pub async fn open(mut call: Call, topic: &str) -> Result<Reply, ApiError> {
-    call.client.isolation = call.isolation()?;
-    let filter = call.parsed("filter")?.map(Arc::new);
-    let (format, named, mut time) = (call.format()?, call.partitions()?, start_time(&call)?);
-    let metadata = call.client.topic(topic, false).await?;
+pub async fn open(mut http: HttpRequest, topic: &str) -> Result<Reply, ApiError> {
+    http.client.isolation = http.isolation()?;
+    let filter = http.parsed("filter")?.map(Arc::new);
+    let (format, named, mut time) = (http.format()?, http.partitions()?, start_time(&http)?);
+    let metadata = http.client.topic(topic, false).await?;
     let indexes = chosen(&metadata, named.clone())?;
     if indexes.len() > PARTITIONS_MAX {
         return Err(too_many());
     }
     let mut offsets = Vec::new();
-    if let Some(id) = call.header("last-event-id").filter(|it| !it.is_empty()) {
+    if let Some(id) = http.header("last-event-id").filter(|it| !it.is_empty()) {
         let (topic_id, resumed) = parse_id(id)
             .ok_or_else(|| ApiError::invalid("Last-Event-ID is not the id of an event"))?;
         if topic_id != metadata.id.to_base64() {
@@ -127,17 +127,17 @@ pub async fn open(mut call: Call, topic: &str) -> Result<Reply, ApiError> {
             .into_iter()
             .filter(|index| offsets.iter().all(|it| it.0 != *index)),
     );
-    offsets.extend(call.client.offsets(topic, &others, time).await?);
+    offsets.extend(http.client.offsets(topic, &others, time).await?);
 
     let mut tail = Tail {
-        reader: Reader::new(call.limits.clone()),
+        reader: Reader::new(http.limits.clone()),
         positions: offsets
             .into_iter()
             .map(|(index, offset)| (TopicPartition::new(topic, index), offset))
             .collect(),
-        client: call.client,
-        session: call.session,
-        limits: call.limits,
+        client: http.client,
+        session: http.session,
+        limits: http.limits,
         topic: topic.into(),
         topic_id: metadata.id,
         has_all: named.is_none(),

@@ -9,33 +9,33 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::metadata_request;
 use serde_json::{json, Value};
 
-use super::call::Call;
 use super::error::{check, ApiError};
+use super::http_request::HttpRequest;
 use super::reply::Reply;
 
-pub async fn brokers(call: &Call) -> Result<Reply, ApiError> {
-    let brokers = call.client.metadata(metadata_request(None)).await?.brokers;
-    call.json(&json!({"brokers": Vec::from_iter(brokers.iter().map(|it| it.node.0))}))
+pub async fn brokers(http: &HttpRequest) -> Result<Reply, ApiError> {
+    let brokers = http.client.metadata(metadata_request(None)).await?.brokers;
+    http.json(&json!({"brokers": Vec::from_iter(brokers.iter().map(|it| it.node.0))}))
 }
 
-pub fn cluster_id(call: &Call) -> String {
-    call.client.brokers.handle().status.cluster_id.to_base64()
+pub fn cluster_id(http: &HttpRequest) -> String {
+    http.client.brokers.handle().status.cluster_id.to_base64()
 }
 
-pub fn check_cluster(call: &Call, id: &str) -> Result<(), ApiError> {
-    if id == cluster_id(call) {
+pub fn check_cluster(http: &HttpRequest, id: &str) -> Result<(), ApiError> {
+    if id == cluster_id(http) {
         Ok(())
     } else {
         Err(ApiError::new(
             404,
-            format!("this is the cluster {}", cluster_id(call)),
+            format!("this is the cluster {}", cluster_id(http)),
         ))
     }
 }
 
 /// The list of the one cluster, or the cluster with this id.
-pub fn clusters(call: &Call, only: Option<&str>) -> Result<Reply, ApiError> {
-    let (url, id) = (format!("{}/v3/clusters", call.base_url), cluster_id(call));
+pub fn clusters(http: &HttpRequest, only: Option<&str>) -> Result<Reply, ApiError> {
+    let (url, id) = (format!("{}/v3/clusters", http.base_url), cluster_id(http));
     let metadata =
         json!({"self": format!("{url}/{id}"), "resource_name": format!("crn:///kafka={id}")});
     let mut cluster = json!({"kind": "KafkaCluster", "metadata": metadata, "cluster_id": id});
@@ -53,8 +53,8 @@ pub fn clusters(call: &Call, only: Option<&str>) -> Result<Reply, ApiError> {
         cluster[name] = json!({"related": format!("{url}/{id}/{path}")});
     }
     match only {
-        Some(id) => check_cluster(call, id).and_then(|()| call.json(&cluster)),
-        None => call.json(&json!({"kind": "KafkaClusterList", "metadata": {"self": url, "next": null}, "data": [cluster]})),
+        Some(id) => check_cluster(http, id).and_then(|()| http.json(&cluster)),
+        None => http.json(&json!({"kind": "KafkaClusterList", "metadata": {"self": url, "next": null}, "data": [cluster]})),
     }
 }
 
@@ -70,12 +70,12 @@ pub fn chosen(
     }
 }
 
-pub async fn names(call: &Call) -> Result<Reply, ApiError> {
+pub async fn names(http: &HttpRequest) -> Result<Reply, ApiError> {
     let mut request = metadata_request(None);
     request.topics = None;
-    let topics = call.client.metadata(request).await?.topics;
+    let topics = http.client.metadata(request).await?.topics;
     let listed = topics.iter().filter(|it| !it.is_internal);
-    call.json(&listed.map(|it| it.name()).collect())
+    http.json(&listed.map(|it| it.name()).collect())
 }
 
 fn partition_json(partition: &PartitionMetadata) -> Value {
@@ -85,15 +85,15 @@ fn partition_json(partition: &PartitionMetadata) -> Value {
     json!({"partition": partition.index, "leader": partition.leader.0, "replicas": Value::from_iter(replicas)})
 }
 
-async fn partitions_json(call: &Call, topic: &str) -> Result<Value, ApiError> {
-    let partitions = call.client.topic(topic, false).await?.partitions;
+async fn partitions_json(http: &HttpRequest, topic: &str) -> Result<Value, ApiError> {
+    let partitions = http.client.topic(topic, false).await?.partitions;
     Ok(partitions.iter().map(partition_json).collect())
 }
 
 /// A topic's configs. A client that may only describe the topic gets none.
-pub async fn configs(call: &Call, topic: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+pub async fn configs(http: &HttpRequest, topic: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     let request = Request::DescribeConfigs(configs_request(RESOURCE_TOPIC, topic));
-    let mut results = response!(DescribeConfigs, call.client.call(request).await?).results;
+    let mut results = response!(DescribeConfigs, http.client.call(request).await?).results;
     let result = results
         .pop()
         .filter(|it| it.error != ErrorCode::TopicAuthorizationFailed)
@@ -101,24 +101,24 @@ pub async fn configs(call: &Call, topic: &str) -> Result<Vec<DescribedConfig>, A
     check(result.error, &format!("configs of {topic}")).map(|()| result.configs)
 }
 
-pub async fn topic(call: &Call, name: &str) -> Result<Reply, ApiError> {
-    let partitions = partitions_json(call, name).await?;
-    let configs = configs(call, name).await?.into_iter();
+pub async fn topic(http: &HttpRequest, name: &str) -> Result<Reply, ApiError> {
+    let partitions = partitions_json(http, name).await?;
+    let configs = configs(http, name).await?.into_iter();
     let configs = BTreeMap::from_iter(configs.map(|it| (it.name, it.value)));
-    call.json(&json!({"name": name, "configs": configs, "partitions": partitions}))
+    http.json(&json!({"name": name, "configs": configs, "partitions": partitions}))
 }
 
-pub async fn partitions(call: &Call, topic: &str) -> Result<Reply, ApiError> {
-    call.json(&partitions_json(call, topic).await?)
+pub async fn partitions(http: &HttpRequest, topic: &str) -> Result<Reply, ApiError> {
+    http.json(&partitions_json(http, topic).await?)
 }
 
-pub async fn partition(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
-    call.json(&partition_json(&call.client.partition(topic, index).await?))
+pub async fn partition(http: &HttpRequest, topic: &str, index: i32) -> Result<Reply, ApiError> {
+    http.json(&partition_json(&http.client.partition(topic, index).await?))
 }
 
-pub async fn offsets(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
-    call.client.partition(topic, index).await?;
-    let start = call.client.offsets(topic, &[index], EARLIEST).await?;
-    let end = call.client.offsets(topic, &[index], LATEST).await?;
-    call.json(&json!({"beginning_offset": start.get(&index), "end_offset": end.get(&index)}))
+pub async fn offsets(http: &HttpRequest, topic: &str, index: i32) -> Result<Reply, ApiError> {
+    http.client.partition(topic, index).await?;
+    let start = http.client.offsets(topic, &[index], EARLIEST).await?;
+    let end = http.client.offsets(topic, &[index], LATEST).await?;
+    http.json(&json!({"beginning_offset": start.get(&index), "end_offset": end.get(&index)}))
 }

@@ -46,9 +46,9 @@ fn submit(request: &Request, shard: &Shard) -> Result<bool, ServerError> {
     let mut waits = LogOnce::default();
     loop {
         let (caller, responses) = channel();
-        let call = Query::Call(Box::new(request.clone()), caller);
+        let query = Query::Request(Box::new(request.clone()), caller);
         shard
-            .send(Event::Query(call))
+            .send(Event::Query(query))
             .or(Err(ServerError::ShardsGone))?;
         if let Ok(Response::AlterUserScramCredentials(mut response)) = responses.recv() {
             let Some(result) = response.results.pop() else {

@@ -11,7 +11,7 @@ use seedlog_core::storage::Appending;
 
 use super::counters::{Counters, Op, TIMEOUT_MS};
 use super::model::{same, Broken};
-use super::process::{Call, Process};
+use super::process::{LedgerRequest, Process};
 use super::{id, Run, LEDGER};
 use crate::disk::faults::FaultKind;
 
@@ -262,7 +262,7 @@ impl Run {
             &lanes.turn(),
             id(LEDGER),
             (op, key),
-            Some(Call {
+            Some(LedgerRequest {
                 epoch,
                 response,
                 rests_on,

@@ -42,7 +42,7 @@ impl Lanes {
 
 /// A request to the ledger, with the epoch and the response that the model expected when the request was made.
 #[derive(Clone, Copy, Debug)]
-pub struct Call {
+pub struct LedgerRequest {
     pub epoch: i32,
     pub response: u64,
     /// The end offset of the last batch that changed the request's key.
@@ -53,7 +53,7 @@ pub struct Call {
 pub struct Process {
     pub lanes: Lanes,
     pub storage: Storage,
-    pub ledgers: Ledgers<Counters, Call>,
+    pub ledgers: Ledgers<Counters, LedgerRequest>,
     /// Whether the partitions are hosted, and have been compared with the model.
     pub open: bool,
     /// Whether a fault has failed an operation during recovery or in `journal/`, which justifies a halt.

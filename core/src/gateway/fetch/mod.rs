@@ -2,6 +2,6 @@
 
 mod rounds;
 mod session;
-pub(super) mod sessions;
+pub(super) mod session_cache;
 pub(super) mod shards;
 pub(super) mod state;

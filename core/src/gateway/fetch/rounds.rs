@@ -4,7 +4,7 @@
 //! concurrently, so the gateway cuts the excess at a batch boundary. The reservation covers all that the shards may
 //! read: up to twice the response if there are several, and at least one batch from each.
 
-use super::sessions::InSession;
+use super::session_cache::InSession;
 use super::shards::FetchShards;
 use super::state::{wanted_bytes, FetchState};
 use crate::api::*;

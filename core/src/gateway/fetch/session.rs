@@ -49,7 +49,7 @@ struct Routing {
 }
 
 #[derive(Clone, Debug)]
-pub struct Session {
+pub struct FetchSession {
     conn: ConnId,
     by_id: bool,
     partitions: BTreeMap<u32, Cached>,
@@ -67,9 +67,9 @@ pub struct Session {
     name_bytes: usize,
 }
 
-impl Session {
-    pub fn new(conn: ConnId, by_id: bool) -> Session {
-        Session {
+impl FetchSession {
+    pub fn new(conn: ConnId, by_id: bool) -> FetchSession {
+        FetchSession {
             conn,
             by_id,
             partitions: BTreeMap::new(),

@@ -49,7 +49,7 @@ enum Stage {
 
 /// The last login that has succeeded.
 #[derive(Clone, Copy, Debug)]
-struct Session {
+struct LoginSession {
     began_at: Instant,
     ends_at: Instant,
     /// See [`crate::image::CredentialRecord::created_at`]; `None` for a token.
@@ -86,7 +86,7 @@ pub struct Login {
     identity: Identity,
     stage: Stage,
     mechanism: Option<Mechanism>,
-    session: Option<Session>,
+    session: Option<LoginSession>,
     /// The time by which the first login must have succeeded.
     due_at: Instant,
     /// The secret from which the next nonce derives.
@@ -209,7 +209,8 @@ impl Login {
 
     /// Starts a login with a mechanism that the listener offers.
     pub fn handshake(&mut self, now: Instant, mechanism: Mechanism) -> Result<(), Failure> {
-        let is_soon = |it: Session| now < it.began_at.plus_millis(RENEWAL_PAUSE_MS).min(it.ends_at);
+        let is_soon =
+            |it: LoginSession| now < it.began_at.plus_millis(RENEWAL_PAUSE_MS).min(it.ends_at);
         if !matches!(self.stage, Stage::AwaitsHandshake | Stage::LoggedIn) {
             return Err(UNEXPECTED.into());
         }
@@ -362,7 +363,7 @@ impl Login {
             0 => most_ms,
             limit => most_ms.min(limit),
         };
-        self.session = Some(Session {
+        self.session = Some(LoginSession {
             began_at: turn.now.mono,
             ends_at: turn.after_ms(lifetime_ms),
             user_created_at,

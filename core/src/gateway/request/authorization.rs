@@ -5,7 +5,7 @@ use crate::access::{check, Checked, Filter, Rights};
 use crate::api::{FetchResponse, Request, Response};
 use crate::contract::CloseReason;
 use crate::gateway::connection::state::is_produce;
-use crate::gateway::fetch::sessions::InSession;
+use crate::gateway::fetch::session_cache::InSession;
 use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::Gateway;
 use crate::ids::{ConnId, RequestId};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::access::Filter;
 use crate::api::{FindCoordinatorRequest, MetadataRequest, Request, Response};
 use crate::gateway::fanout::partial::PartialResponse;
-use crate::gateway::fetch::sessions::InSession;
+use crate::gateway::fetch::session_cache::InSession;
 use crate::gateway::fetch::state::FetchState;
 use crate::gateway::share::state::{Lags, ShareState};
 use crate::ids::{ConnId, RequestId};

@@ -8,7 +8,7 @@ use super::sessions::{by_partition, ShareSession};
 use super::state::{Round, ShareState};
 use crate::api::*;
 use crate::contract::{
-    Acknowledgements, Holder, Internal, Origin, QueueFetch, QueueRequest, ShardMessage,
+    Acknowledgements, Internal, Origin, QueueFetch, QueueRequest, ShardMessage, Worker,
 };
 use crate::error_code::ErrorCode;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
@@ -37,18 +37,18 @@ fn check_level(turn: &Turn) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn holder_of(
+fn worker_of(
     turn: &Turn,
     conn: ConnId,
     group: &Option<String>,
     member: &Option<String>,
-) -> Result<Arc<Holder>, Refusal> {
+) -> Result<Arc<Worker>, Refusal> {
     check_level(turn)?;
     let group = group.as_deref().filter(|it| !it.is_empty());
     let member = member
         .clone()
         .filter(|it| (1..=MEMBER_ID_MAX).contains(&it.len()));
-    Ok(Arc::new(Holder {
+    Ok(Arc::new(Worker {
         group: group
             .ok_or((ErrorCode::InvalidRequest, "the group id is empty"))?
             .into(),
@@ -124,13 +124,13 @@ fn split(turn: &Turn, state: &mut ShareState, topics: Vec<ShareTopic>, may_renew
 }
 
 /// Sends a request without a response to every shard. As a request, it stays behind those that wait for metadata.
-fn tell_shards(turn: &mut Turn, holder: &Arc<Holder>, request: &QueueRequest) {
+fn tell_shards(turn: &mut Turn, worker: &Arc<Worker>, request: &QueueRequest) {
     for shard in (0..turn.config.shards).map(ShardId) {
         let message = ShardMessage::Ask {
             token: 0,
-            conn: holder.conn,
+            conn: worker.conn,
             metadata: turn.image.offset(),
-            ask: Internal::Queues(holder.clone(), request.clone()).into(),
+            ask: Internal::Queues(worker.clone(), request.clone()).into(),
         };
         turn.send_to_shard(shard, message);
     }
@@ -178,20 +178,20 @@ impl Gateway {
     }
 
     /// Frees the locks that a member has got on its connection. An HTTP client's locks outlive its request.
-    pub(super) fn release_locks(&self, turn: &mut Turn, holder: &Arc<Holder>) {
+    pub(super) fn release_locks(&self, turn: &mut Turn, worker: &Arc<Worker>) {
         if self
             .conns
-            .get(&holder.conn)
+            .get(&worker.conn)
             .is_some_and(|it| it.listener != Origin::PROXIED)
         {
-            tell_shards(turn, holder, &QueueRequest::CloseConnection);
+            tell_shards(turn, worker, &QueueRequest::CloseConnection);
         }
     }
 
     /// Ends the connection's share session, if it has one.
     pub fn close_share_session(&mut self, turn: &mut Turn, conn: ConnId) {
         if let Some(session) = self.take_share_session(conn) {
-            self.release_locks(turn, session.holder());
+            self.release_locks(turn, session.worker());
         }
     }
 
@@ -207,12 +207,12 @@ impl Gateway {
             return Ok(());
         }
         let conn = in_flight.conn;
-        let holder = holder_of(turn, conn, &request.group_id, &request.member_id)?;
+        let worker = worker_of(turn, conn, &request.group_id, &request.member_id)?;
         check_fetch(request)?;
         let is_own = self
             .share_sessions
             .get(&conn)
-            .is_some_and(|it| *it.holder() == holder);
+            .is_some_and(|it| *it.worker() == worker);
         if !is_own && request.session_epoch != OPENS {
             return Err((
                 ErrorCode::ShareSessionNotFound,
@@ -225,10 +225,10 @@ impl Gateway {
         let continued = self
             .take_share_session(conn)
             .filter(|_| request.session_epoch != OPENS);
-        let mut session = continued.unwrap_or_else(|| ShareSession::new(holder));
+        let mut session = continued.unwrap_or_else(|| ShareSession::new(worker));
         session.update(&mut request.topics, &request.forgotten);
         if !self.sessions.reserve(turn, session.weight()) {
-            self.release_locks(turn, session.holder());
+            self.release_locks(turn, session.worker());
             return Err((
                 ErrorCode::ShareSessionLimitReached,
                 "max.fetch.session.partitions is reached",
@@ -262,7 +262,7 @@ impl Gateway {
                     )
                 }
             };
-        let mut state = ShareState::new(session.holder().clone(), true);
+        let mut state = ShareState::new(session.worker().clone(), true);
         let sends = split(turn, &mut state, request.topics, request.is_renew_ack);
         state.limits = QueueFetch {
             max_records: u64::try_from(request.max_records).unwrap_or(0),
@@ -299,7 +299,7 @@ impl Gateway {
         in_flight: InFlight,
         request: ShareAcknowledgeRequest,
     ) {
-        let holder = holder_of(turn, in_flight.conn, &request.group_id, &request.member_id)
+        let worker = worker_of(turn, in_flight.conn, &request.group_id, &request.member_id)
             .and_then(|it| match request.session_epoch {
                 OPENS => Err((
                     ErrorCode::InvalidShareSessionEpoch,
@@ -307,8 +307,8 @@ impl Gateway {
                 )),
                 _ => Ok(it),
             });
-        let mut state = match holder {
-            Ok(holder) => ShareState::new(holder, false),
+        let mut state = match worker {
+            Ok(worker) => ShareState::new(worker, false),
             Err((error, why)) => {
                 return self.finish(
                     turn,
@@ -336,25 +336,25 @@ impl Gateway {
         sends: Sends,
         closes: bool,
     ) {
-        let holder = state.holder.clone();
+        let worker = state.worker.clone();
         let token = self.open_request(InFlight {
             awaits: Awaited::Share(state.into()),
             pending: sends.len(),
             ..in_flight
         });
         for (shard, parts) in sends {
-            let request = Internal::Queues(holder.clone(), QueueRequest::Acknowledge(parts));
+            let request = Internal::Queues(worker.clone(), QueueRequest::Acknowledge(parts));
             self.send_request(turn, shard, token, request.into());
         }
         if closes {
             if self
                 .share_sessions
-                .get(&holder.conn)
-                .is_some_and(|it| *it.holder() == holder)
+                .get(&worker.conn)
+                .is_some_and(|it| *it.worker() == worker)
             {
-                self.take_share_session(holder.conn);
+                self.take_share_session(worker.conn);
             }
-            tell_shards(turn, &holder, &QueueRequest::CloseSession);
+            tell_shards(turn, &worker, &QueueRequest::CloseSession);
         }
         self.start_share_round(turn, token);
     }

@@ -67,7 +67,7 @@ impl Gateway {
             (state.round, *pending) = (Round::Asking(position), *pending + 1);
             let (shard, request) = (
                 *shard,
-                Internal::Queues(state.holder.clone(), QueueRequest::Fetch(fetch)),
+                Internal::Queues(state.worker.clone(), QueueRequest::Fetch(fetch)),
             );
             return self.send_request(turn, shard, token, request.into());
         }
@@ -104,14 +104,14 @@ impl Gateway {
         match (response, state.round) {
             (Response::ShareFetch(it), Round::Asking(position) | Round::Saving(position)) => {
                 let (delivered, shard) = (state.put_fetched(it), state.route[position].0);
-                let holder = state.holder.clone();
+                let worker = state.worker.clone();
                 let goes_on = !state.gone && state.round == Round::Asking(position);
-                match (delivered, self.share_sessions.get_mut(&holder.conn)) {
+                match (delivered, self.share_sessions.get_mut(&worker.conn)) {
                     (None, _) if goes_on => return self.ask_shard(turn, token, position + 1),
                     (None, _) => {}
                     (Some(last), Some(session)) => session.note_delivery(shard, last),
                     // The connection's close may have reached the shard before the delivery.
-                    (Some(_), None) => self.release_locks(turn, &holder),
+                    (Some(_), None) => self.release_locks(turn, &worker),
                 }
                 self.end_share_rounds(turn, token);
             }
@@ -147,7 +147,7 @@ impl Gateway {
         if state.gone {
             return self.drop_request(turn, token);
         }
-        let lock_ms = ShareConfig::of(turn.image, &state.holder.group).lock_ms;
+        let lock_ms = ShareConfig::of(turn.image, &state.worker.group).lock_ms;
         let response = state.take_response(lock_ms as i32);
         self.reply(turn, token, response);
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::{PartitionsById, SharePartition, ShareTopic};
-use crate::contract::Holder;
+use crate::contract::Worker;
 use crate::ids::{PartitionId, ShardId, Uuid};
 
 /// The bytes that one unit of `max.fetch.session.partitions` stands for.
@@ -47,7 +47,7 @@ pub fn by_topic<P>(all: BTreeMap<(Uuid, i32), P>) -> impl Iterator<Item = (Uuid,
 
 #[derive(Clone, Debug)]
 pub struct ShareSession {
-    holder: Arc<Holder>,
+    worker: Arc<Worker>,
     partitions: BTreeSet<(Uuid, i32)>,
     /// Counts the fetches. It begins at a hash of the member id, because an HTTP client has a new session for each fetch.
     fetches: usize,
@@ -56,22 +56,22 @@ pub struct ShareSession {
 }
 
 impl ShareSession {
-    pub fn new(holder: Arc<Holder>) -> ShareSession {
+    pub fn new(worker: Arc<Worker>) -> ShareSession {
         ShareSession {
-            fetches: crc32c::crc32c(holder.member.as_bytes()) as usize,
-            holder,
+            fetches: crc32c::crc32c(worker.member.as_bytes()) as usize,
+            worker,
             partitions: BTreeSet::new(),
             delivered: BTreeMap::new(),
         }
     }
 
-    pub fn holder(&self) -> &Arc<Holder> {
-        &self.holder
+    pub fn worker(&self) -> &Arc<Worker> {
+        &self.worker
     }
 
     /// What the session counts towards `max.fetch.session.partitions`.
     pub fn weight(&self) -> u64 {
-        1 + self.partitions.len() as u64 + self.holder.group.len() as u64 / UNIT_BYTES
+        1 + self.partitions.len() as u64 + self.worker.group.len() as u64 / UNIT_BYTES
     }
 
     /// Adds and removes partitions. The request then names all of the session's, and the others that it acknowledges.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::sessions::{by_topic, Route};
 use crate::api::*;
-use crate::contract::{Holder, LogBounds, QueueFetch};
+use crate::contract::{LogBounds, QueueFetch, Worker};
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
 
@@ -24,7 +24,7 @@ pub enum Round {
 /// An in-flight ShareFetch or ShareAcknowledge. The latter is a fetch whose round is done from the start.
 #[derive(Clone, Debug)]
 pub struct ShareState {
-    pub(in crate::gateway) holder: Arc<Holder>,
+    pub(in crate::gateway) worker: Arc<Worker>,
     pub(in crate::gateway) is_fetch: bool,
     pub(in crate::gateway) results: BTreeMap<(Uuid, i32), SharePartitionFetched>,
     pub(in crate::gateway) route: Route,
@@ -42,9 +42,9 @@ pub struct ShareState {
 }
 
 impl ShareState {
-    pub fn new(holder: Arc<Holder>, is_fetch: bool) -> ShareState {
+    pub fn new(worker: Arc<Worker>, is_fetch: bool) -> ShareState {
         ShareState {
-            holder,
+            worker,
             is_fetch,
             results: BTreeMap::new(),
             route: Route::new(),

@@ -48,7 +48,7 @@ struct Cached {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Session {
+struct HostedSession {
     partitions: BTreeMap<PartitionId, Cached>,
     /// The partitions that are not idle.
     active: Vec<PartitionId>,
@@ -59,7 +59,7 @@ struct Session {
     reads_follower: bool,
 }
 
-impl Session {
+impl HostedSession {
     /// Stores a partition's position, and makes the next fetch read it.
     fn update(&mut self, rank: u32, id: PartitionId, fetch: PartitionFetch) {
         let new = Cached {
@@ -93,7 +93,7 @@ pub struct Skipped {
 /// The fetch sessions that have partitions on this shard. Their gateways bound their size.
 #[derive(Clone, Debug, Default)]
 pub struct FetchSessions {
-    sessions: BTreeMap<SessionId, Session>,
+    sessions: BTreeMap<SessionId, HostedSession>,
     /// The sessions for which each partition may be idle.
     idle: DenseMap<PartitionId, BTreeSet<SessionId>>,
 }

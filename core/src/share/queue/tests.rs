@@ -68,7 +68,7 @@ impl Pair {
         let Some(plan) = plan else {
             return;
         };
-        let holder = Arc::new(Holder {
+        let worker = Arc::new(Worker {
             group: "g".into(),
             member: who.to_string(),
             conn: ConnId(0),
@@ -76,7 +76,7 @@ impl Pair {
         let offsets = plan.offsets.start..plan.offsets.end + if plan.is_throttled { 0 } else { 20 };
         let (acquired, _) = self
             .queue
-            .acquire(offsets, &plan, &budget, &holder, &self.config);
+            .acquire(offsets, &plan, &budget, &worker, &self.config);
         assert!((1..=records).contains(&acquired.iter().map(|it| len(&it.offsets)).sum()));
         let until = self.now.plus_millis(LOCK_MS);
         for range in &acquired {
@@ -154,7 +154,7 @@ impl Pair {
             Action::Close(who) => {
                 self.queue
                     .release_held(|it| it.member == who.to_string(), &self.config, report);
-                self.release(|_, holder, _| holder == who);
+                self.release(|_, worker, _| worker == who);
             }
             Action::Tick => {
                 let now = self.now.plus_millis(1);
@@ -188,7 +188,7 @@ impl Pair {
             let lock = span
                 .lock
                 .as_ref()
-                .map(|it| (it.holder.member.parse().unwrap(), it.expires_at.unwrap()));
+                .map(|it| (it.worker.member.parse().unwrap(), it.expires_at.unwrap()));
             span.range.offsets.clone().map(move |offset| {
                 (
                     offset,

@@ -5,6 +5,7 @@ use super::Released;
 use crate::contract::ShardEvent;
 use crate::format::frame::{JournalRecord, METADATA_DIR, TOPICS};
 use crate::ids::{NodeId, PartitionId};
+use crate::image::stopping::STOPPING;
 use crate::image::{Image, PartitionState, Record, RemoveTopicRecord, Topic, TopicConfig};
 use crate::log::Log;
 use crate::metadata::{shard_of, METADATA};
@@ -351,7 +352,9 @@ impl Storage {
 /// Whether the record changes the leader epoch or the config of every partition.
 fn concerns_all(record: &Record) -> bool {
     match record {
-        Record::Configs(it) => it.resource_type == crate::api::RESOURCE_BROKER,
+        Record::Configs(it) => {
+            it.resource_type == crate::api::RESOURCE_BROKER && it.name != STOPPING
+        }
         other => matches!(other, Record::RegisterBroker(_)),
     }
 }

@@ -1,18 +1,18 @@
 //! The replicas that a shard hosts, and the queue of their events.
 //!
-//! Every mutable access marks its replica, and the next query brings the index (`index.rs`) up to date for the marked
+//! Every mutable access marks its replica, and the next query brings the totals (`totals.rs`) up to date for the marked
 //! ones. `hosting.rs` adds and removes replicas as the metadata changes.
 
 mod hosting;
-mod index;
 mod planted;
+mod totals;
 
-pub use index::ByBlock;
+pub use totals::ByBlock;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
 
-use index::{shift, Index, Summary};
+use totals::{shift, Summary, Totals};
 
 use crate::contract::ShardEvent;
 use crate::dense::DenseMap;
@@ -54,9 +54,9 @@ pub enum Released {
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
     slots: DenseMap<PartitionId, Box<Slot>>,
-    /// Replicas whose summary in the index may be out of date.
+    /// Replicas whose summary in the totals may be out of date.
     touched: Vec<PartitionId>,
-    index: Index,
+    totals: Totals,
     /// The wall time in ms at which retention must next examine each replica.
     retention_due: BTreeSet<(i64, PartitionId)>,
     /// New replicas whose `Create` frame is not staged yet.
@@ -171,7 +171,7 @@ impl Replicas {
 
     pub fn remove(&mut self, id: &PartitionId) -> Option<Replica> {
         let slot = self.slots.remove(id)?;
-        self.index.shift(*id, [&slot.summary, &Summary::default()]);
+        self.totals.shift(*id, [&slot.summary, &Summary::default()]);
         shift(&mut self.retention_due, *id, [slot.due_ms, None]);
         Some(slot.replica)
     }
@@ -200,30 +200,30 @@ impl Replicas {
 
     /// The oldest journal block that any replica needs.
     pub fn oldest_block(&mut self) -> Option<u64> {
-        self.index().needed.first().map(|(block, _)| *block)
+        self.totals().needed.first().map(|(block, _)| *block)
     }
 
     /// Partitions by the oldest block that their next manifest would free.
     pub fn uncheckpointed(&mut self) -> &ByBlock {
-        &self.index().uncheckpointed
+        &self.totals().uncheckpointed
     }
 
     /// The partitions whose tail is neither being written behind nor carried forward, by the tail's first block.
     pub fn unwritten(&mut self) -> &ByBlock {
-        &self.index().unwritten
+        &self.totals().unwritten
     }
 
     /// Those of [`Replicas::unwritten`] whose tail has no committed batch.
     pub fn uncommitted(&mut self) -> &ByBlock {
-        &self.index().uncommitted
+        &self.totals().uncommitted
     }
 
     /// Returns the oldest journal block that is still needed once `tails` and the staged tails have been carried
     /// forward, with its partition.
     pub fn first_kept(&mut self, tails: &ByBlock) -> Option<(u64, PartitionId)> {
-        self.index();
+        self.totals();
         let is_carried = |id| self.log(id).is_some_and(Log::is_carrying);
-        let mut needed = self.index.needed.iter();
+        let mut needed = self.totals.needed.iter();
         needed
             .find(|it @ (_, id)| !tails.contains(it) && !is_carried(id))
             .copied()
@@ -231,41 +231,41 @@ impl Replicas {
 
     /// A partition in which a read has failed.
     pub fn first_suspected(&mut self) -> Option<PartitionId> {
-        self.index().suspected.first().copied()
+        self.totals().suspected.first().copied()
     }
 
     pub fn any_faulty(&mut self) -> bool {
-        !self.index().faulty.is_empty()
+        !self.totals().faulty.is_empty()
     }
 
     /// Partitions that have a faulty range.
     pub fn faulty(&mut self) -> Vec<PartitionId> {
-        self.index().faulty.iter().copied().collect()
+        self.totals().faulty.iter().copied().collect()
     }
 
     /// The first partition at or after `id` that has a faulty range.
     pub fn faulty_from(&mut self, id: PartitionId) -> Option<PartitionId> {
-        self.index().faulty.range(id..).next().copied()
+        self.totals().faulty.range(id..).next().copied()
     }
 
     /// Whether a write-behind has writes in flight or is scanning for orphan files.
     pub fn any_writing(&mut self) -> bool {
-        self.index().writing > 0
+        self.totals().writing > 0
     }
 
     /// The number of segments, not counting the last one of each log.
     pub fn closed_segments(&mut self) -> u64 {
-        self.index().closed_segments as u64
+        self.totals().closed_segments as u64
     }
 
     /// The number of batches in all tails.
     pub fn tail_batches(&mut self) -> u64 {
-        self.index().tail_batches as u64
+        self.totals().tail_batches as u64
     }
 
     /// The bytes of all tails.
     pub fn tail_bytes(&mut self) -> u64 {
-        self.index().tail_bytes as u64
+        self.totals().tail_bytes as u64
     }
 
     /// Evicts cached index entries, producers and awaited retries that exceed the shard's limits.
@@ -280,18 +280,18 @@ impl Replicas {
 
     /// Returns true if it had to forget producers.
     fn bound(&mut self, entries: usize, producers: usize) -> bool {
-        while self.index().cached > entries {
-            let unread = self.index.by_last_read.first().copied();
+        while self.totals().cached > entries {
+            let unread = self.totals.by_last_read.first().copied();
             unread
                 .and_then(|(_, id)| self.log_mut(&id))
                 .into_iter()
                 .for_each(Log::clear_index_cache);
         }
-        while let Some(id) = self.index().retries.most_beyond(producers) {
+        while let Some(id) = self.totals().retries.most_beyond(producers) {
             self.log_mut(&id).into_iter().for_each(Log::forget_retries);
         }
-        let too_many = self.index.producers.sum > producers;
-        while let Some(id) = self.index().producers.most_beyond(producers) {
+        let too_many = self.totals.producers.sum > producers;
+        while let Some(id) = self.totals().producers.most_beyond(producers) {
             self.log_mut(&id)
                 .into_iter()
                 .for_each(Log::forget_producers);
@@ -301,7 +301,7 @@ impl Replicas {
 
     /// The partitions that retention must examine by this wall time, including all that have changed.
     pub fn retention_due(&mut self, now_ms: i64) -> Vec<PartitionId> {
-        self.index();
+        self.totals();
         let retention_due = self
             .retention_due
             .iter()
@@ -311,7 +311,7 @@ impl Replicas {
 
     /// Sets when retention next examines this partition, unless it changes earlier.
     pub fn schedule_retention(&mut self, id: PartitionId, at_ms: Option<i64>) {
-        self.index();
+        self.totals();
         if let Some(slot) = self.slots.get_mut(&id) {
             shift(
                 &mut self.retention_due,
@@ -322,14 +322,14 @@ impl Replicas {
     }
 
     #[inline]
-    fn index(&mut self) -> &Index {
+    fn totals(&mut self) -> &Totals {
         if !self.touched.is_empty() {
             self.update_index();
         }
-        &self.index
+        &self.totals
     }
 
-    /// Brings the index up to date, and makes every touched replica due for retention.
+    /// Brings the totals up to date, and makes every touched replica due for retention.
     fn update_index(&mut self) {
         while let Some(id) = self.touched.pop() {
             let Some(slot) = self.slots.get_mut(&id) else {
@@ -337,7 +337,7 @@ impl Replicas {
             };
             slot.touched = false;
             let before = std::mem::replace(&mut slot.summary, Summary::of(&slot.replica));
-            self.index.shift(id, [&before, &slot.summary]);
+            self.totals.shift(id, [&before, &slot.summary]);
             if !slot.replica.log().is_unused() {
                 shift(
                     &mut self.retention_due,
@@ -360,14 +360,14 @@ impl Replicas {
         later.next().map(|_| *last)
     }
 
-    /// Panics if the index disagrees with the replicas.
+    /// Panics if the totals disagree with the replicas.
     pub fn check(&self) {
-        let mut again = Index::default();
+        let mut again = Totals::default();
         for (id, slot) in self.slots.iter() {
             slot.check_summary(*id);
             again.shift(*id, [&Summary::default(), &slot.summary]);
         }
-        assert_eq!(self.index, again, "partitions are miscounted");
+        assert_eq!(self.totals, again, "partitions are miscounted");
     }
 }
 

@@ -7,8 +7,8 @@ use seedlog_core::api::{AcknowledgeType, AcknowledgementBatch, Response, ShareTo
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
-use super::call::Outcome;
 use super::names::Name;
+use super::pending::Outcome;
 use super::timeline::Operation;
 
 /// The result of each partition's acknowledgements. A request that is refused as a whole has none.

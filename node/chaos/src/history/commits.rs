@@ -8,9 +8,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::topic_ref;
 
 use super::acknowledgements;
-use super::call::Outcome;
 use super::fetches::Fetches;
 use super::names::{Name, Names, Partition};
+use super::pending::Outcome;
 use super::timeline::{Activity, Operation, Origin};
 
 const SKIPS_MAX: usize = 1_000;

@@ -11,9 +11,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::batches;
 use seedlog_net::consumer::TopicPartition;
 
-use super::call::{Outcome, Setting};
 use super::names::Partition;
 use super::offset_set::OffsetSet;
+use super::pending::{Outcome, Setting};
 use super::timeline::Operation;
 
 /// The most open transactions that are tracked for one connection.

@@ -4,11 +4,11 @@
 //! hide a finding, but never causes one.
 
 mod acknowledgements;
-mod call;
 mod commits;
 mod fetches;
 mod names;
 mod offset_set;
+mod pending;
 mod produces;
 mod timeline;
 
@@ -17,11 +17,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::{Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
-use call::Outcome;
-pub use call::{Call, Connection, Setting};
 pub use commits::{Commits, Group, FIRST_COMMIT};
 pub use fetches::Fetches;
 pub use names::{Name, Names};
+use pending::Outcome;
+pub use pending::{Connection, PendingRequest, Setting};
 pub use produces::{parts, Fingerprint, Produces, TrackedBatch};
 pub use timeline::{Activity, Lane, Operation, Origin, Strike, Timeline};
 
@@ -45,7 +45,7 @@ impl History {
         connection: &mut Connection,
         client_id: &str,
         request: Request,
-    ) -> Call {
+    ) -> PendingRequest {
         if *connection.client != *client_id {
             connection.client = timeline::client_name(client_id);
         }
@@ -65,7 +65,7 @@ impl History {
             }
             _ => {}
         }
-        Call {
+        PendingRequest {
             origin,
             request,
             is_forwarded: false,
@@ -77,7 +77,7 @@ impl History {
     pub fn outcome(
         &mut self,
         connection: &mut Connection,
-        call: &Call,
+        call: &PendingRequest,
         response: Option<&Response>,
     ) {
         let mut outcome = Outcome {
@@ -129,7 +129,7 @@ impl History {
     }
 
     /// Forgets what a request may have deleted, so that a new topic or group of the same name starts afresh.
-    fn forget_deleted(&mut self, call: &Call, response: Option<&Response>) {
+    fn forget_deleted(&mut self, call: &PendingRequest, response: Option<&Response>) {
         let (mut errors, mut is_in_doubt) = (0, false);
         response.inspect(|it| {
             it.for_each_error(|code| {

@@ -11,8 +11,8 @@ use seedlog_core::batch::BatchHeader;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Borrowed};
 
-use super::call::{Outcome, Setting};
 use super::names::{Names, Partition};
+use super::pending::{Outcome, Setting};
 use super::timeline::{Operation, Origin, Strike};
 use crate::logs;
 

@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot, Notify};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, Instant};
 
-use crate::history::{self, Call, History, Lane, Strike};
+use crate::history::{self, History, Lane, PendingRequest, Strike};
 use crate::refusals::Refusal;
 use crate::story::RequestFault;
 pub use triggers::Hold;
@@ -121,7 +121,7 @@ struct Connection {
 struct Exchange {
     connection: Rc<Connection>,
     header: Header,
-    call: Call,
+    call: PendingRequest,
     trigger: Option<Trigger>,
     /// The error that the relay returns without asking the broker.
     refusal: Option<Refusal>,

@@ -13,20 +13,23 @@ use crate::txn::describe::progress;
 use crate::txn::hanging::{judge, Verdict};
 
 /// The oldest open transaction of a partition.
-pub struct Holder {
+pub struct OldestTransaction {
     producer: ActiveProducer,
     verdict: Result<Verdict, CommandError>,
 }
 
-impl Holder {
+impl OldestTransaction {
     /// Asks the leader, and then the coordinators.
-    pub fn find(client: &mut Client, key: &TopicPartition) -> Result<Option<Holder>, ClientError> {
+    pub fn find(
+        client: &mut Client,
+        key: &TopicPartition,
+    ) -> Result<Option<OldestTransaction>, ClientError> {
         let oldest = open_in(client, key)?.first().copied();
-        let holder = oldest.map(|producer| Holder {
+        let transaction = oldest.map(|producer| OldestTransaction {
             producer,
             verdict: judge(client, key, &producer),
         });
-        Ok(holder.filter(|it| !matches!(it.verdict, Ok(Verdict::Ended))))
+        Ok(transaction.filter(|it| !matches!(it.verdict, Ok(Verdict::Ended))))
     }
 
     /// Says who it is, in one line.

@@ -9,7 +9,7 @@ use seedlog_core::api::DescribedPartition;
 use seedlog_core::ids::NodeId;
 use serde_json::{json, Value};
 
-use super::stable_offset::Holder;
+use super::stable_offset::OldestTransaction;
 use super::status::{partition_json, partition_line};
 use crate::advice::with_advice;
 use crate::error::CommandError;
@@ -35,12 +35,12 @@ pub fn why(client: &mut Client, named: &Selector, output: Output) -> Result<(), 
     {
         let statuses = statuses(client, key, partition);
         let reasons = reasons(partition, &statuses);
-        let holder = holder(client, key, partition, &statuses);
+        let transaction = oldest_transaction(client, key, partition, &statuses);
         if output == Output::Json {
             let mut object = partition_json(key, partition);
             object["brokers"] = statuses.iter().map(status_json).collect();
             object["held_back_by"] = reasons.lines().collect();
-            if let Some(it) = &holder {
+            if let Some(it) = &transaction {
                 object["open_transaction"] = it.json();
             }
             objects.push(object);
@@ -66,7 +66,7 @@ pub fn why(client: &mut Client, named: &Selector, output: Output) -> Result<(), 
             print_line("  all that was appended is committed")?;
         }
         (reasons.lines()).try_for_each(|it| print_line(&format!("  held back: {it}")))?;
-        if let Some(it) = holder {
+        if let Some(it) = transaction {
             print_line(&format!("  {}", it.line(key)))?;
         }
     }
@@ -77,16 +77,16 @@ pub fn why(client: &mut Client, named: &Selector, output: Output) -> Result<(), 
 }
 
 /// A failure is only a warning, because this needs more rights than the rest of the command.
-fn holder(
+fn oldest_transaction(
     client: &mut Client,
     key: &TopicPartition,
     partition: &DescribedPartition,
     statuses: &ReplicaStatuses,
-) -> Option<Holder> {
+) -> Option<OldestTransaction> {
     statuses
         .iter()
         .find(|it| it.0 == partition.leader && it.1.is_ok())?;
-    Holder::find(client, key).unwrap_or_else(|error| {
+    OldestTransaction::find(client, key).unwrap_or_else(|error| {
         report_error(&format!("warning: open transactions are unknown: {error}"));
         None
     })

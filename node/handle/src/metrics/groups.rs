@@ -114,7 +114,7 @@ impl Broker<'_> {
     }
 
     fn call(&self, request: Request) -> Result<Response, ScrapeError> {
-        let responses = self.send_query(|response| Query::Call(Box::new(request), response));
+        let responses = self.send_query(|response| Query::Request(Box::new(request), response));
         let response = responses.recv_timeout(RESPONSE_TIMEOUT);
         response.map_err(|_| ScrapeError::Timeout)
     }

@@ -17,8 +17,8 @@ use serde_json::{json, Value};
 
 use super::requests::{self, authorizer, change, created, url, ITEMS_MAX};
 use super::users;
-use crate::call::Call;
 use crate::error::{needs_on_cluster, ApiError};
+use crate::http_request::HttpRequest;
 use crate::json::{List, Object};
 use crate::reply::{self, Reply};
 use crate::topics::cluster_id;
@@ -86,37 +86,37 @@ impl NewAcl {
 }
 
 /// The URL of the filter that matches only this ACL.
-fn acl_url(call: &Call, acl: &AclBinding) -> String {
+fn acl_url(http: &HttpRequest, acl: &AclBinding) -> String {
     let query = form_urlencoded::Serializer::new(String::new())
         .extend_pairs(FIELDS.into_iter().zip(acl_row(acl)))
         .finish();
-    url(call, &format!("acls?{query}"))
+    url(http, &format!("acls?{query}"))
 }
 
-fn acl_json(call: &Call, acl: &AclBinding) -> Value {
+fn acl_json(http: &HttpRequest, acl: &AclBinding) -> Value {
     let mut object = Value::from_iter(FIELDS.into_iter().zip(acl_row(acl)));
     object["kind"] = "KafkaAcl".into();
-    object["metadata"] = json!({"self": acl_url(call, acl)});
-    object["cluster_id"] = cluster_id(call).into();
+    object["metadata"] = json!({"self": acl_url(http, acl)});
+    object["cluster_id"] = cluster_id(http).into();
     object
 }
 
 /// As in Confluent's proxy, an empty parameter counts as absent.
-fn optional(call: &Call, name: &str) -> Result<Option<String>, ApiError> {
-    let value = call.parameter::<String>(name, "text")?;
+fn optional(http: &HttpRequest, name: &str) -> Result<Option<String>, ApiError> {
+    let value = http.parameter::<String>(name, "text")?;
     Ok(value.filter(|it| !it.is_empty()))
 }
 
-fn required(call: &Call, name: &str) -> Result<String, ApiError> {
-    optional(call, name)?
+fn required(http: &HttpRequest, name: &str) -> Result<String, ApiError> {
+    optional(http, name)?
         .ok_or_else(|| ApiError::invalid(format!("the parameter {name} is missing")))
 }
 
 /// The filter in the query. A parameter that is absent matches everything.
-fn filter(call: &Call) -> Result<AclFilter, ApiError> {
+fn filter(http: &HttpRequest) -> Result<AclFilter, ApiError> {
     // A misspelt parameter would widen the filter.
-    call.check_parameters(&FIELDS)?;
-    let text = |name| optional(call, name);
+    http.check_parameters(&FIELDS)?;
+    let text = |name| optional(http, name);
     macro_rules! code {
         ($type:ident, $field:literal) => {
             match text($field)?.map(|it| it.to_ascii_uppercase()).as_deref() {
@@ -137,8 +137,8 @@ fn filter(call: &Call) -> Result<AclFilter, ApiError> {
     })
 }
 
-async fn describe(call: &Call, filter: AclFilter) -> Result<Vec<AclBinding>, ApiError> {
-    let response = call
+async fn describe(http: &HttpRequest, filter: AclFilter) -> Result<Vec<AclBinding>, ApiError> {
+    let response = http
         .client
         .call(Request::DescribeAcls(DescribeAclsRequest { filter }))
         .await?;
@@ -146,69 +146,69 @@ async fn describe(call: &Call, filter: AclFilter) -> Result<Vec<AclBinding>, Api
     acls.map_err(needs_on_cluster(Describe))
 }
 
-pub async fn list(call: &Call) -> Result<Reply, ApiError> {
-    let acls = describe(call, filter(call)?).await?;
+pub async fn list(http: &HttpRequest) -> Result<Reply, ApiError> {
+    let acls = describe(http, filter(http)?).await?;
     requests::list(
-        call,
+        http,
         "KafkaAclList",
         "acls",
-        acls.iter().map(|it| acl_json(call, it)),
+        acls.iter().map(|it| acl_json(http, it)),
     )
 }
 
 /// The response has a body only if there are warnings.
-async fn create(call: &Call, acls: &[AclBinding]) -> Result<Reply, ApiError> {
+async fn create(http: &HttpRequest, acls: &[AclBinding]) -> Result<Reply, ApiError> {
     check_acls(acls, ADVICE).map_err(ApiError::invalid)?;
     let request = Request::CreateAcls(CreateAclsRequest {
         creations: acls.into(),
     });
-    let changed = change(call, request, "ACLs").await;
+    let changed = change(http, request, "ACLs").await;
     changed.map_err(needs_on_cluster(Alter))?;
     // The ACLs exist now, so a list that cannot be read only costs its warnings.
-    let users = users::describe(call, None).await.unwrap_or_default();
-    let super_users = users::super_users(call).await.unwrap_or_default();
+    let users = users::describe(http, None).await.unwrap_or_default();
+    let super_users = users::super_users(http).await.unwrap_or_default();
     let warnings = acl_warnings(acls, &users, &super_users, ADVICE);
     if warnings.is_empty() {
         return Ok(reply::no_content());
     }
-    call.json(&json!({"warnings": warnings}))
+    http.json(&json!({"warnings": warnings}))
 }
 
-pub async fn create_one(call: &mut Call) -> Result<Reply, ApiError> {
-    let acls = [call.read_json::<NewAcl>().await?.into_binding()?];
-    let reply = create(call, &acls).await?;
-    Ok(created(reply, Some(acl_url(call, &acls[0]))))
+pub async fn create_one(http: &mut HttpRequest) -> Result<Reply, ApiError> {
+    let acls = [http.read_json::<NewAcl>().await?.into_binding()?];
+    let reply = create(http, &acls).await?;
+    Ok(created(reply, Some(acl_url(http, &acls[0]))))
 }
 
-pub async fn create_batch(call: &mut Call) -> Result<Reply, ApiError> {
-    let Batch { data: List(acls) } = call.read_json().await?;
+pub async fn create_batch(http: &mut HttpRequest) -> Result<Reply, ApiError> {
+    let Batch { data: List(acls) } = http.read_json().await?;
     let acls = acls.into_iter().map(|Object(it)| it.into_binding());
-    let reply = create(call, &acls.collect::<Result<Vec<_>, _>>()?).await?;
+    let reply = create(http, &acls.collect::<Result<Vec<_>, _>>()?).await?;
     Ok(created(reply, None))
 }
 
 /// A deletion guesses nothing. An empty parameter may be an unset variable of a script, and would match everything.
-fn deletion_filter(call: &Call) -> Result<AclFilter, ApiError> {
-    let filter = filter(call)?;
+fn deletion_filter(http: &HttpRequest) -> Result<AclFilter, ApiError> {
+    let filter = filter(http)?;
     for name in FIELDS {
-        if call.parameter::<String>(name, "text")?.as_deref() == Some("") {
+        if http.parameter::<String>(name, "text")?.as_deref() == Some("") {
             return Err(ApiError::invalid(format!(
                 "the parameter {name} is empty; to match all, leave out a name, a principal or a host, and give ANY for the others"
             )));
         }
     }
     for name in ["resource_type", "pattern_type", "operation", "permission"] {
-        required(call, name)?;
+        required(http, name)?;
     }
     Ok(filter)
 }
 
-pub async fn delete(call: &Call) -> Result<Reply, ApiError> {
-    let filter = deletion_filter(call)?;
+pub async fn delete(http: &HttpRequest) -> Result<Reply, ApiError> {
+    let filter = deletion_filter(http)?;
     let request = Request::DeleteAcls(DeleteAclsRequest {
         filters: vec![filter.clone()],
     });
-    let response = change(call, request, "ACLs")
+    let response = change(http, request, "ACLs")
         .await
         .map_err(needs_on_cluster(Alter))?;
     let mut deleted = Vec::new();
@@ -218,7 +218,7 @@ pub async fn delete(call: &Call) -> Result<Reply, ApiError> {
         .flat_map(|it| &it.matching)
     {
         check_code(it.error, "ACLs", it.error_message.as_deref())?;
-        deleted.push(acl_json(call, &it.acl));
+        deleted.push(acl_json(http, &it.acl));
     }
     // A Kafka client can store an ACL with an impossible principal, so such a filter is refused only now.
     if deleted.is_empty() {
@@ -227,16 +227,16 @@ pub async fn delete(call: &Call) -> Result<Reply, ApiError> {
         (principal.and(host))
             .map_err(|why| ApiError::invalid(format!("nothing was deleted: {why}")))?;
     }
-    call.json(&json!({"data": deleted}))
+    http.json(&json!({"data": deleted}))
 }
 
-fn identity_in_query(call: &Call) -> Result<Identity, ApiError> {
-    let text = required(call, "principal")?;
+fn identity_in_query(http: &HttpRequest) -> Result<Identity, ApiError> {
+    let text = required(http, "principal")?;
     let principal = match text.strip_prefix("User:") {
         _ if text == Principal::ANONYMOUS.as_str() => Some(Principal::ANONYMOUS),
         name => name.and_then(Principal::user),
     };
-    let address = call.parameter::<IpAddr>("host", "an IP address")?;
+    let address = http.parameter::<IpAddr>("host", "an IP address")?;
     Ok(Identity {
         principal: principal
             .ok_or_else(|| ApiError::invalid("principal must name one user, as in User:ann"))?,
@@ -245,32 +245,32 @@ fn identity_in_query(call: &Call) -> Result<Identity, ApiError> {
 }
 
 /// Has the core's authorizer judge the ACLs that the client may list.
-pub async fn check(call: &Call) -> Result<Reply, ApiError> {
+pub async fn check(http: &HttpRequest) -> Result<Reply, ApiError> {
     // A misspelt host would change the verdict.
-    call.check_parameters(&[
+    http.check_parameters(&[
         "principal",
         "host",
         "operation",
         "resource_type",
         "resource_name",
     ])?;
-    let identity = identity_in_query(call)?;
-    let operation = required(call, "operation")?;
+    let identity = identity_in_query(http)?;
+    let operation = required(http, "operation")?;
     let operation = named!(AclOperation, "operation", operation)?;
-    let resource = required(call, "resource_type")?;
+    let resource = required(http, "resource_type")?;
     let resource = named!(AclResourceType, "resource_type", resource)?;
     let name = match resource {
         AclResourceType::Cluster => CLUSTER_RESOURCE.into(),
-        _ => required(call, "resource_name")?,
+        _ => required(http, "resource_name")?,
     };
-    let authorizer = authorizer(&call.client).await;
+    let authorizer = authorizer(&http.client).await;
     let authorizer = authorizer.map_err(needs_on_cluster(DescribeConfigs))?;
     let verdict = |is_granted: bool, decided_by: &str, acl: Option<&AclBinding>| {
-        call.json(&json!({
+        http.json(&json!({
             "is_granted": is_granted,
             "is_enforced": authorizer.mode == AuthorizerMode::Enforce.name(),
             "decided_by": decided_by,
-            "acl": acl.map(|it| acl_json(call, it)),
+            "acl": acl.map(|it| acl_json(http, it)),
         }))
     };
     if authorizer.mode == AuthorizerMode::Off.name() {
@@ -289,7 +289,7 @@ pub async fn check(call: &Call) -> Result<Reply, ApiError> {
         pattern_type: ACL_MATCH,
         ..AclFilter::default()
     };
-    let records = Vec::from_iter(describe(call, filter).await?.into_iter().map(Record::Acl));
+    let records = Vec::from_iter(describe(http, filter).await?.into_iter().map(Record::Acl));
     let mut image = Image::default();
     image.apply(&records, 0);
     match image

@@ -11,34 +11,34 @@ use seedlog_net::consumer::metadata_request;
 use serde_json::{json, Value};
 
 use super::requests::{self, url};
-use crate::call::Call;
 use crate::client::with_retries;
 use crate::error::{check, needs_on_cluster, needs_on_topic, ApiError};
+use crate::http_request::HttpRequest;
 use crate::reply::Reply;
 use crate::topics::cluster_id;
 
 /// Responds with a list whose items have no route of their own. So each names the list as its URL.
 fn list(
-    call: &Call,
+    http: &HttpRequest,
     kind: &str,
     path: &str,
     items: impl Iterator<Item = Value>,
 ) -> Result<Reply, ApiError> {
     let items = items.map(|mut item| {
         item["kind"] = kind.into();
-        item["metadata"] = json!({"self": url(call, path)});
-        item["cluster_id"] = cluster_id(call).into();
+        item["metadata"] = json!({"self": url(http, path)});
+        item["cluster_id"] = cluster_id(http).into();
         item
     });
-    requests::list(call, &format!("{kind}List"), path, items)
+    requests::list(http, &format!("{kind}List"), path, items)
 }
 
-pub async fn brokers(call: &Call) -> Result<Reply, ApiError> {
-    let brokers = call.client.metadata(metadata_request(None)).await?.brokers;
+pub async fn brokers(http: &HttpRequest) -> Result<Reply, ApiError> {
+    let brokers = http.client.metadata(metadata_request(None)).await?.brokers;
     let each = (brokers.iter()).map(
         |it| json!({"broker_id": it.node.0, "host": it.host, "port": it.port, "rack": it.rack}),
     );
-    list(call, "KafkaBroker", "brokers", each)
+    list(http, "KafkaBroker", "brokers", each)
 }
 
 /// Spells `PreparingRebalance` as `PREPARING_REBALANCE`.
@@ -54,19 +54,19 @@ fn constant_case(name: &str) -> String {
 }
 
 /// Fails unless every broker responds, because a part of the groups would pass for all.
-async fn all_groups(call: &Call) -> Result<BTreeMap<String, ListedGroup>, ApiError> {
+async fn all_groups(http: &HttpRequest) -> Result<BTreeMap<String, ListedGroup>, ApiError> {
     let mut all = BTreeMap::new();
-    for broker in call.client.metadata(metadata_request(None)).await?.brokers {
+    for broker in http.client.metadata(metadata_request(None)).await?.brokers {
         let request = Request::ListGroups(ListGroupsRequest::default());
-        let listed = response!(ListGroups, call.client.call_at(broker.node, request).await?);
+        let listed = response!(ListGroups, http.client.call_at(broker.node, request).await?);
         check(listed.error, "list of groups")?;
         all.extend((listed.groups.into_iter()).map(|it| (it.group_id.clone(), it)));
     }
     Ok(all)
 }
 
-pub async fn groups(call: &Call) -> Result<Reply, ApiError> {
-    let groups = with_retries(async || all_groups(call).await).await?;
+pub async fn groups(http: &HttpRequest) -> Result<Reply, ApiError> {
+    let groups = with_retries(async || all_groups(http).await).await?;
     let each = groups.values().map(|it| {
         json!({
             "consumer_group_id": it.group_id,
@@ -75,20 +75,20 @@ pub async fn groups(call: &Call) -> Result<Reply, ApiError> {
             "type": constant_case(&it.group_type),
         })
     });
-    list(call, "KafkaConsumerGroup", "consumer-groups", each)
+    list(http, "KafkaConsumerGroup", "consumer-groups", each)
 }
 
 /// The topic `-` stands for all.
-pub async fn reassignments(call: &Call, topic: &str) -> Result<Reply, ApiError> {
+pub async fn reassignments(http: &HttpRequest, topic: &str) -> Result<Reply, ApiError> {
     if topic != "-" {
-        let described = call.client.topic(topic, false).await;
+        let described = http.client.topic(topic, false).await;
         described.map_err(needs_on_topic(Describe, topic))?;
     }
     let request = Request::ListPartitionReassignments(ListPartitionReassignmentsRequest {
         timeout_ms: requests::TIMEOUT_MS,
         topics: None,
     });
-    let listed = response!(ListPartitionReassignments, call.client.call(request).await?);
+    let listed = response!(ListPartitionReassignments, http.client.call(request).await?);
     check_code(
         listed.error,
         "reassignments",
@@ -108,5 +108,5 @@ pub async fn reassignments(call: &Call, topic: &str) -> Result<Reply, ApiError> 
         })
     });
     let path = format!("topics/{topic}/partitions/-/reassignment");
-    list(call, "KafkaReassignment", &path, each)
+    list(http, "KafkaReassignment", &path, each)
 }

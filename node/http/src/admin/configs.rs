@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde_json::{json, Value};
 
 use super::requests::{self, change, url, ITEMS_MAX};
-use crate::call::Call;
 use crate::error::{needs_on_cluster, needs_on_topic, ApiError};
+use crate::http_request::HttpRequest;
 use crate::json::{List, Object};
 use crate::reply::{self, Reply};
 use crate::topics::cluster_id;
@@ -84,14 +84,14 @@ fn source_name(source: i8) -> &'static str {
 }
 
 /// `path` is where the config can be read.
-fn config_json(call: &Call, kind: &str, path: &str, config: &DescribedConfig) -> Value {
+fn config_json(http: &HttpRequest, kind: &str, path: &str, config: &DescribedConfig) -> Value {
     let synonyms = config.synonyms.iter();
     let synonyms = synonyms
         .map(|it| json!({"name": it.name, "value": it.value, "source": source_name(it.source)}));
     json!({
         "kind": kind,
-        "metadata": {"self": url(call, path)},
-        "cluster_id": cluster_id(call),
+        "metadata": {"self": url(http, path)},
+        "cluster_id": cluster_id(http),
         "name": config.name,
         "value": config.value,
         "is_default": config.source == SOURCE_DEFAULT,
@@ -102,15 +102,15 @@ fn config_json(call: &Call, kind: &str, path: &str, config: &DescribedConfig) ->
     })
 }
 
-fn topic_config_json(call: &Call, topic: &str, config: &DescribedConfig) -> Value {
+fn topic_config_json(http: &HttpRequest, topic: &str, config: &DescribedConfig) -> Value {
     let path = format!("topics/{topic}/configs/{}", config.name);
-    let mut object = config_json(call, "KafkaTopicConfig", &path, config);
+    let mut object = config_json(http, "KafkaTopicConfig", &path, config);
     object["topic_name"] = topic.into();
     object
 }
 
 async fn describe(
-    call: &Call,
+    http: &HttpRequest,
     resource_type: i8,
     name: &str,
 ) -> Result<Vec<DescribedConfig>, ApiError> {
@@ -118,7 +118,7 @@ async fn describe(
         include_synonyms: true,
         ..configs_request(resource_type, name)
     });
-    Ok(configs_in(call.client.call(request).await?, name)?)
+    Ok(configs_in(http.client.call(request).await?, name)?)
 }
 
 fn find<'a>(
@@ -134,8 +134,8 @@ fn find<'a>(
 }
 
 /// Answers an unknown name with 404, as Confluent's proxy does. A broker would reset such a config without a word.
-async fn check_names(call: &Call, topic: &str, names: &[&str]) -> Result<(), ApiError> {
-    match describe(call, RESOURCE_TOPIC, topic).await {
+async fn check_names(http: &HttpRequest, topic: &str, names: &[&str]) -> Result<(), ApiError> {
+    match describe(http, RESOURCE_TOPIC, topic).await {
         // The core refuses the change too, and logs that denial.
         Err(error) if error.code == ApiError::FORBIDDEN => Ok(()),
         Err(error) => Err(error),
@@ -145,34 +145,34 @@ async fn check_names(call: &Call, topic: &str, names: &[&str]) -> Result<(), Api
     }
 }
 
-pub async fn list_of_brokers(call: &Call) -> Result<Reply, ApiError> {
+pub async fn list_of_brokers(http: &HttpRequest) -> Result<Reply, ApiError> {
     const PATH: &str = "broker-configs";
-    let configs = describe(call, RESOURCE_BROKER, "").await;
+    let configs = describe(http, RESOURCE_BROKER, "").await;
     let configs = configs.map_err(needs_on_cluster(DescribeConfigs))?;
-    let each = (configs.iter()).map(|it| config_json(call, "KafkaClusterConfig", PATH, it));
-    requests::list(call, "KafkaClusterConfigList", PATH, each)
+    let each = (configs.iter()).map(|it| config_json(http, "KafkaClusterConfig", PATH, it));
+    requests::list(http, "KafkaClusterConfigList", PATH, each)
 }
 
-pub async fn list(call: &Call, topic: &str) -> Result<Reply, ApiError> {
-    let configs = describe(call, RESOURCE_TOPIC, topic).await;
+pub async fn list(http: &HttpRequest, topic: &str) -> Result<Reply, ApiError> {
+    let configs = describe(http, RESOURCE_TOPIC, topic).await;
     let configs = configs.map_err(needs_on_topic(DescribeConfigs, topic))?;
-    let each = configs.iter().map(|it| topic_config_json(call, topic, it));
+    let each = configs.iter().map(|it| topic_config_json(http, topic, it));
     let path = format!("topics/{topic}/configs");
-    requests::list(call, "KafkaTopicConfigList", &path, each)
+    requests::list(http, "KafkaTopicConfigList", &path, each)
 }
 
-pub async fn get(call: &Call, topic: &str, name: &str) -> Result<Reply, ApiError> {
-    let configs = describe(call, RESOURCE_TOPIC, topic).await;
+pub async fn get(http: &HttpRequest, topic: &str, name: &str) -> Result<Reply, ApiError> {
+    let configs = describe(http, RESOURCE_TOPIC, topic).await;
     let configs = configs.map_err(needs_on_topic(DescribeConfigs, topic))?;
-    call.json(&topic_config_json(
-        call,
+    http.json(&topic_config_json(
+        http,
         topic,
         find(&configs, topic, name)?,
     ))
 }
 
 async fn send(
-    call: &Call,
+    http: &HttpRequest,
     topic: &str,
     configs: Vec<ConfigChange>,
     validate_only: bool,
@@ -185,45 +185,45 @@ async fn send(
         }],
         validate_only,
     });
-    let altered = change(call, request, &format!("topic {topic}")).await;
+    let altered = change(http, request, &format!("topic {topic}")).await;
     altered.map_err(needs_on_topic(AlterConfigs, topic))?;
     Ok(reply::no_content())
 }
 
-pub async fn alter(call: &mut Call, topic: &str) -> Result<Reply, ApiError> {
+pub async fn alter(http: &mut HttpRequest, topic: &str) -> Result<Reply, ApiError> {
     let AlterBody {
         data: List(configs),
         validate_only,
-    } = call.read_json().await?;
+    } = http.read_json().await?;
     let changes = Vec::from_iter(configs.into_iter().map(|Object(it)| it.into_change()));
     let resets = changes.iter().filter(|it| it.operation == OPERATION_DELETE);
     let names = Vec::from_iter(resets.map(|it| &it.name[..]));
     if !names.is_empty() {
-        check_names(call, topic, &names).await?;
+        check_names(http, topic, &names).await?;
     }
-    send(call, topic, changes, validate_only == Some(true)).await
+    send(http, topic, changes, validate_only == Some(true)).await
 }
 
-async fn alter_one(call: &Call, topic: &str, config: Config) -> Result<Reply, ApiError> {
-    check_names(call, topic, &[&config.name]).await?;
-    send(call, topic, vec![config.into_change()], false).await
+async fn alter_one(http: &HttpRequest, topic: &str, config: Config) -> Result<Reply, ApiError> {
+    check_names(http, topic, &[&config.name]).await?;
+    send(http, topic, vec![config.into_change()], false).await
 }
 
-pub async fn set(call: &mut Call, topic: &str, name: &str) -> Result<Reply, ApiError> {
-    let SetBody { value } = call.read_json().await?;
+pub async fn set(http: &mut HttpRequest, topic: &str, name: &str) -> Result<Reply, ApiError> {
+    let SetBody { value } = http.read_json().await?;
     let config = Config {
         name: name.into(),
         value: Some(value),
         operation: Some(Operation::Set),
     };
-    alter_one(call, topic, config).await
+    alter_one(http, topic, config).await
 }
 
-pub async fn reset(call: &Call, topic: &str, name: &str) -> Result<Reply, ApiError> {
+pub async fn reset(http: &HttpRequest, topic: &str, name: &str) -> Result<Reply, ApiError> {
     let config = Config {
         name: name.into(),
         value: None,
         operation: Some(Operation::Delete),
     };
-    alter_one(call, topic, config).await
+    alter_one(http, topic, config).await
 }

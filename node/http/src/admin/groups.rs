@@ -13,11 +13,11 @@ use seedlog_net::consumer::{all_offsets_request, Consumer, Offsets, TopicPartiti
 use serde::Deserialize;
 use serde_json::{json, Value};
 
-use super::positions::{in_each, plan, Positions, PARTITIONS_MAX};
+use super::positions::{check_offsets, in_each, plan, Positions, PARTITIONS_MAX};
 use super::requests::add_offset;
-use crate::call::Call;
 use crate::client::{permits, Client};
 use crate::error::{check, needs, needs_on_topic, ApiError};
+use crate::http_request::HttpRequest;
 use crate::json::{List, Object};
 use crate::reply::{self, Reply};
 use crate::scalars::{Integer, Parsed};
@@ -53,15 +53,15 @@ fn has_members(group: &str) -> ApiError {
     ApiError::new(ApiError::WRONG_STATE, why)
 }
 
-pub async fn delete(call: &mut Call) -> Result<Reply, ApiError> {
+pub async fn delete(http: &mut HttpRequest) -> Result<Reply, ApiError> {
     let DeleteBody {
         consumer_group_id: group,
-    } = call.read_json().await?;
+    } = http.read_json().await?;
     let delete = async {
         let request = Request::DeleteGroups(DeleteGroupsRequest {
             groups: vec![group.clone()],
         });
-        let response = call.client.call_coordinator(&group, request).await?;
+        let response = http.client.call_coordinator(&group, request).await?;
         match first_error(&response) {
             ErrorCode::NonEmptyGroup => Err(has_members(&group)),
             ErrorCode::GroupIdNotFound => {
@@ -196,8 +196,8 @@ async fn check_reads_all(client: &Client, offsets: &Offsets) -> Result<(), ApiEr
     Ok(())
 }
 
-pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
-    let body: ResetBody = call.read_json().await?;
+pub async fn reset(http: &mut HttpRequest) -> Result<Reply, ApiError> {
+    let body: ResetBody = http.read_json().await?;
     let given = [
         body.to.is_some(),
         body.shift.is_some(),
@@ -208,7 +208,7 @@ pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
             "give exactly one of to, shift and offsets",
         ));
     }
-    let (client, group) = (&call.client, &body.consumer_group_id);
+    let (client, group) = (&http.client, &body.consumer_group_id);
     let denied = needs(Read, AclResourceType::Group, group);
     let (is_share, committed) = match queue_starts(client, group).await.map_err(&denied)? {
         Some(starts) => (true, starts),
@@ -221,8 +221,15 @@ pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
     let mut planned = Vec::new();
     for (topic, positions) in positions(client, &body, &committed).await? {
         let of_topic = plan(client, &topic, &positions).await;
-        let of_topic = of_topic.map_err(needs_on_topic(Read, &topic))?.into_iter();
-        planned.extend(of_topic.map(|(index, it)| (TopicPartition::new(&topic, index), it)));
+        let of_topic = of_topic.map_err(needs_on_topic(Read, &topic))?;
+        if body.shift.is_none() {
+            check_offsets(&topic, &positions, &of_topic)?;
+        }
+        planned.extend(
+            of_topic
+                .into_iter()
+                .map(|(index, it)| (TopicPartition::new(&topic, index), it)),
+        );
     }
     if planned.is_empty() {
         let why = "the group has no committed offsets here; name a topic and a position";
@@ -247,5 +254,5 @@ pub async fn reset(call: &mut Call) -> Result<Reply, ApiError> {
             "end": it.end,
         })
     });
-    call.json(&json!({"data": Value::from_iter(each)}))
+    http.json(&json!({"data": Value::from_iter(each)}))
 }

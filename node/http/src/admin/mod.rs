@@ -20,8 +20,8 @@ use hyper::Method;
 use seedlog_base::logging::admin::HTTP_ADMIN_CLIENT_ID;
 use seedlog_net::consumer::Isolation;
 
-use crate::call::Call;
 use crate::error::ApiError;
+use crate::http_request::HttpRequest;
 use crate::path::Admin;
 use crate::reply::Reply;
 
@@ -29,63 +29,63 @@ use crate::reply::Reply;
 const SMALL_BODY_BYTES: u64 = 16 << 10;
 
 /// Refuses the parts of a change that its route would ignore. They may be meant to narrow it, or to make it a dry run.
-async fn check_unused_parts(call: &mut Call, resource: Admin<'_>) -> Result<(), ApiError> {
-    let is_delete = call.head.method == Method::DELETE;
+async fn check_unused_parts(http: &mut HttpRequest, resource: Admin<'_>) -> Result<(), ApiError> {
+    let is_delete = http.head.method == Method::DELETE;
     if !(is_delete && matches!(resource, Admin::Acls)) {
-        call.check_parameters(&[])?;
+        http.check_parameters(&[])?;
     }
-    if is_delete && !matches!(call.read_body().await?.trim_ascii(), b"" | b"null" | b"{}") {
+    if is_delete && !matches!(http.read_body().await?.trim_ascii(), b"" | b"null" | b"{}") {
         return Err(ApiError::invalid("a DELETE takes no body"));
     }
     Ok(())
 }
 
-pub async fn route(mut call: Call, resource: Admin<'_>) -> Result<Reply, ApiError> {
-    call.client.id = HTTP_ADMIN_CLIENT_ID;
+pub async fn route(mut http: HttpRequest, resource: Admin<'_>) -> Result<Reply, ApiError> {
+    http.client.id = HTTP_ADMIN_CLIENT_ID;
     // A reset and a trim count from the high watermark, as in Kafka's tools.
-    call.client.isolation = Isolation::ReadUncommitted;
-    let method = call.head.method.clone();
+    http.client.isolation = Isolation::ReadUncommitted;
+    let method = http.head.method.clone();
     // The rights depend on the body, so a user without any could otherwise fill the pool with unfinished ones.
-    let is_small = (call.body.size_hint().upper()).is_some_and(|it| it <= SMALL_BODY_BYTES);
+    let is_small = (http.body.size_hint().upper()).is_some_and(|it| it <= SMALL_BODY_BYTES);
     let mut _turn = None;
     if !method.is_safe() {
         if !is_small {
-            let user = &call.client.identity.principal;
-            _turn = Some(call.limits.large_changes.lock(user).await);
+            let user = &http.client.identity.principal;
+            _turn = Some(http.limits.large_changes.lock(user).await);
         }
-        check_unused_parts(&mut call, resource).await?;
+        check_unused_parts(&mut http, resource).await?;
     }
-    let call = &mut call;
+    let http = &mut http;
     match (resource, method) {
-        (Admin::Topics, Method::POST) => topics::create(call).await,
-        (Admin::Topics, _) => topics::list(call).await,
-        (Admin::Topic(name), Method::PATCH) => topics::grow(call, name).await,
-        (Admin::Topic(name), Method::DELETE) => topics::delete(call, name).await,
-        (Admin::Topic(name), _) => topics::describe(call, name).await,
-        (Admin::TopicConfigs(name), _) => configs::list(call, name).await,
-        (Admin::TopicConfig { topic, name }, Method::PUT) => configs::set(call, topic, name).await,
+        (Admin::Topics, Method::POST) => topics::create(http).await,
+        (Admin::Topics, _) => topics::list(http).await,
+        (Admin::Topic(name), Method::PATCH) => topics::grow(http, name).await,
+        (Admin::Topic(name), Method::DELETE) => topics::delete(http, name).await,
+        (Admin::Topic(name), _) => topics::describe(http, name).await,
+        (Admin::TopicConfigs(name), _) => configs::list(http, name).await,
+        (Admin::TopicConfig { topic, name }, Method::PUT) => configs::set(http, topic, name).await,
         (Admin::TopicConfig { topic, name }, Method::DELETE) => {
-            configs::reset(call, topic, name).await
+            configs::reset(http, topic, name).await
         }
-        (Admin::TopicConfig { topic, name }, _) => configs::get(call, topic, name).await,
-        (Admin::AlterTopicConfigs(name), _) => configs::alter(call, name).await,
-        (Admin::DeleteRecords(name), _) => topics::delete_records(call, name).await,
-        (Admin::Reassignments(name), _) => cluster::reassignments(call, name).await,
-        (Admin::Brokers, _) => cluster::brokers(call).await,
-        (Admin::BrokerConfigs, _) => configs::list_of_brokers(call).await,
-        (Admin::Groups, _) => cluster::groups(call).await,
-        (Admin::ResetOffsets, _) => groups::reset(call).await,
-        (Admin::DeleteGroup, _) => groups::delete(call).await,
-        (Admin::AbortTransaction, _) => transactions::abort(call).await,
-        (Admin::Users, _) => users::list(call).await,
-        (Admin::AlterUser, _) => users::alter(call).await,
-        (Admin::DeleteUser, _) => users::delete(call).await,
-        (Admin::Quotas, _) => quotas::list(call).await,
-        (Admin::AlterQuotas, _) => quotas::alter(call).await,
-        (Admin::Acls, Method::POST) => acls::create_one(call).await,
-        (Admin::Acls, Method::DELETE) => acls::delete(call).await,
-        (Admin::Acls, _) => acls::list(call).await,
-        (Admin::CreateAcls, _) => acls::create_batch(call).await,
-        (Admin::CheckAcls, _) => acls::check(call).await,
+        (Admin::TopicConfig { topic, name }, _) => configs::get(http, topic, name).await,
+        (Admin::AlterTopicConfigs(name), _) => configs::alter(http, name).await,
+        (Admin::DeleteRecords(name), _) => topics::delete_records(http, name).await,
+        (Admin::Reassignments(name), _) => cluster::reassignments(http, name).await,
+        (Admin::Brokers, _) => cluster::brokers(http).await,
+        (Admin::BrokerConfigs, _) => configs::list_of_brokers(http).await,
+        (Admin::Groups, _) => cluster::groups(http).await,
+        (Admin::ResetOffsets, _) => groups::reset(http).await,
+        (Admin::DeleteGroup, _) => groups::delete(http).await,
+        (Admin::AbortTransaction, _) => transactions::abort(http).await,
+        (Admin::Users, _) => users::list(http).await,
+        (Admin::AlterUser, _) => users::alter(http).await,
+        (Admin::DeleteUser, _) => users::delete(http).await,
+        (Admin::Quotas, _) => quotas::list(http).await,
+        (Admin::AlterQuotas, _) => quotas::alter(http).await,
+        (Admin::Acls, Method::POST) => acls::create_one(http).await,
+        (Admin::Acls, Method::DELETE) => acls::delete(http).await,
+        (Admin::Acls, _) => acls::list(http).await,
+        (Admin::CreateAcls, _) => acls::create_batch(http).await,
+        (Admin::CheckAcls, _) => acls::check(http).await,
     }
 }

@@ -54,12 +54,11 @@ pub async fn plan(
         let after = position.resolve(*found.get(index)?, end);
         Some((*index, Planned { after, start, end }))
     });
-    let planned = each.collect();
-    check_offsets(topic, positions, &planned).map(|()| planned)
+    Ok(each.collect())
 }
 
 /// [`Position::check`] for the offsets that a client has given. Partitions with the same offset count together.
-fn check_offsets(
+pub fn check_offsets(
     topic: &str,
     positions: &Positions,
     planned: &BTreeMap<i32, Planned>,

@@ -10,8 +10,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::requests::{self, change, ITEMS_MAX};
-use crate::call::Call;
 use crate::error::{needs_on_cluster, ApiError};
+use crate::http_request::HttpRequest;
 use crate::json::{List, Map, Object};
 use crate::reply::{self, Reply};
 use crate::scalars::unquoted;
@@ -62,26 +62,26 @@ impl NewQuota {
     }
 }
 
-pub async fn list(call: &Call) -> Result<Reply, ApiError> {
-    let response = call
+pub async fn list(http: &HttpRequest) -> Result<Reply, ApiError> {
+    let response = http
         .client
         .call(Request::DescribeClientQuotas(Default::default()))
         .await?;
     let entries = quotas_in(response!(DescribeClientQuotas, response)).map_err(ApiError::from);
     let entries = entries.map_err(needs_on_cluster(DescribeConfigs))?;
     requests::list(
-        call,
+        http,
         "KafkaQuotaList",
         "quotas",
         entries.iter().flat_map(quota_json),
     )
 }
 
-pub async fn alter(call: &mut Call) -> Result<Reply, ApiError> {
+pub async fn alter(http: &mut HttpRequest) -> Result<Reply, ApiError> {
     let AlterBody {
         entity: Map(entity),
         data: List(quotas),
-    } = call.read_json().await?;
+    } = http.read_json().await?;
     let entity = entity.into_iter().map(|(kind, entity_name)| {
         let entity_type = match kind {
             EntityType::User => ENTITY_USER.into(),
@@ -103,7 +103,7 @@ pub async fn alter(call: &mut Call) -> Result<Reply, ApiError> {
         entries: vec![changes],
         validate_only: false,
     });
-    let altered = change(call, request, "quotas").await;
+    let altered = change(http, request, "quotas").await;
     altered.map_err(needs_on_cluster(AlterConfigs))?;
     Ok(reply::no_content())
 }

@@ -10,9 +10,9 @@ use seedlog_core::api::{Request, Response};
 use serde_json::{json, Value};
 
 use super::positions::Positions;
-use crate::call::Call;
 use crate::client::Client;
 use crate::error::ApiError;
+use crate::http_request::HttpRequest;
 use crate::reply::Reply;
 use crate::scalars::Integer;
 use crate::topics::cluster_id;
@@ -39,12 +39,16 @@ pub fn add_offset(
 }
 
 /// Sends a change once, because a repeat could fail on the effect of the first. `subject` names its object in an error.
-pub async fn change(call: &Call, request: Request, subject: &str) -> Result<Response, ApiError> {
-    let status = &call.client.brokers.handle().status;
+pub async fn change(
+    http: &HttpRequest,
+    request: Request,
+    subject: &str,
+) -> Result<Response, ApiError> {
+    let status = &http.client.brokers.handle().status;
     // The broker would hold the request, which could then take effect long after its refusal.
     let outage = status.outage.borrow().clone();
     outage.map_or(Ok(()), |why| Err(ApiError::unavailable(why)))?;
-    let response = call.client.call_at(status.node, request).await;
+    let response = http.client.call_at(status.node, request).await;
     let response = response.map_err(|it| {
         ApiError::unavailable(format!("{}; the change may still take effect", it.message))
     })?;
@@ -69,18 +73,18 @@ pub fn created(mut reply: Reply, location: Option<String>) -> Reply {
 }
 
 /// The URL of a path below this cluster.
-pub fn url(call: &Call, path: &str) -> String {
-    format!("{}/v3/clusters/{}/{path}", call.base_url, cluster_id(call))
+pub fn url(http: &HttpRequest, path: &str) -> String {
+    format!("{}/v3/clusters/{}/{path}", http.base_url, cluster_id(http))
 }
 
 /// Responds with a list. It encodes one item at a time, because a tree of all would take far more memory.
 pub fn list(
-    call: &Call,
+    http: &HttpRequest,
     kind: &str,
     path: &str,
     items: impl Iterator<Item = Value>,
 ) -> Result<Reply, ApiError> {
-    let metadata = json!({"self": url(call, path), "next": null});
+    let metadata = json!({"self": url(http, path), "next": null});
     let data = Vec::from_iter(items.map(|it| it.to_string())).join(",");
-    call.encoded(format!(r#"{{"kind":"{kind}","metadata":{metadata},"data":[{data}]}}"#).into())
+    http.encoded(format!(r#"{{"kind":"{kind}","metadata":{metadata},"data":[{data}]}}"#).into())
 }

@@ -14,11 +14,11 @@ use serde::Deserialize;
 use serde_json::{json, Value};
 
 use super::configs::Config;
-use super::positions::{in_each, plan, Positions, PARTITIONS_MAX};
+use super::positions::{check_offsets, in_each, plan, Positions, PARTITIONS_MAX};
 use super::requests::{self, add_offset, change, url, ITEMS_MAX, TIMEOUT_MS};
-use crate::call::Call;
 use crate::client::{permits, with_retries};
 use crate::error::{needs_on_topic, ApiError};
+use crate::http_request::HttpRequest;
 use crate::json::{List, Map, Object};
 use crate::reply::{self, Reply};
 use crate::scalars::{Integer, Parsed};
@@ -110,9 +110,9 @@ impl Summary<'_> {
         }
     }
 
-    fn to_json(&self, call: &Call) -> Value {
-        let (name, cluster) = (self.name, cluster_id(call));
-        let own = url(call, &format!("topics/{name}"));
+    fn to_json(&self, http: &HttpRequest) -> Value {
+        let (name, cluster) = (self.name, cluster_id(http));
+        let own = url(http, &format!("topics/{name}"));
         json!({
             "kind": "KafkaTopic",
             "metadata": {"self": own, "resource_name": format!("crn:///kafka={cluster}/topic={name}")},
@@ -121,7 +121,7 @@ impl Summary<'_> {
             "is_internal": self.is_internal,
             "replication_factor": self.replicas,
             "partitions_count": self.partitions,
-            "partitions": {"related": format!("{}/topics/{name}/partitions", call.base_url)},
+            "partitions": {"related": format!("{}/topics/{name}/partitions", http.base_url)},
             "configs": {"related": format!("{own}/configs")},
             "partition_reassignments": {"related": format!("{own}/partitions/-/reassignment")},
         })
@@ -129,13 +129,13 @@ impl Summary<'_> {
 }
 
 /// Confluent's proxy has one name for this parameter in its document, and another in its list of topics.
-fn wants_operations(call: &Call) -> Result<bool, ApiError> {
+fn wants_operations(http: &HttpRequest) -> Result<bool, ApiError> {
     let mut is_wanted = false;
     for name in [
         "include_authorized_operations",
         "includeAuthorizedOperations",
     ] {
-        let text = call.parameter::<String>(name, "text")?;
+        let text = http.parameter::<String>(name, "text")?;
         let flag = text.map_or(Ok(false), |it| it.to_ascii_lowercase().parse::<bool>());
         is_wanted |=
             flag.map_err(|_| ApiError::invalid(format!("{name} must be true or false")))?;
@@ -144,8 +144,8 @@ fn wants_operations(call: &Call) -> Result<bool, ApiError> {
 }
 
 /// A topic, with the client's rights if the metadata has them.
-fn topic_json(call: &Call, topic: &TopicMetadata) -> Value {
-    let mut object = Summary::of(topic).to_json(call);
+fn topic_json(http: &HttpRequest, topic: &TopicMetadata) -> Value {
+    let mut object = Summary::of(topic).to_json(http);
     if topic.operations != OPERATIONS_OMITTED {
         let granted = (AclOperation::VALUES.iter()).filter(|it| permits(topic.operations, **it));
         object["authorized_operations"] = granted.map(|it| it.name()).collect();
@@ -153,28 +153,28 @@ fn topic_json(call: &Call, topic: &TopicMetadata) -> Value {
     object
 }
 
-pub async fn list(call: &Call) -> Result<Reply, ApiError> {
+pub async fn list(http: &HttpRequest) -> Result<Reply, ApiError> {
     let mut request = metadata_request(None);
     request.topics = None;
-    request.topic_operations = wants_operations(call)?;
-    let topics = call.client.metadata(request).await?.topics;
+    request.topic_operations = wants_operations(http)?;
+    let topics = http.client.metadata(request).await?.topics;
     let listed = topics.iter().filter(|it| !it.is_internal);
-    let listed = listed.map(|it| topic_json(call, it));
-    requests::list(call, "KafkaTopicList", "topics", listed)
+    let listed = listed.map(|it| topic_json(http, it));
+    requests::list(http, "KafkaTopicList", "topics", listed)
 }
 
-pub async fn describe(call: &Call, name: &str) -> Result<Reply, ApiError> {
-    let topic = if wants_operations(call)? {
-        call.client.topic_with_operations(name).await
+pub async fn describe(http: &HttpRequest, name: &str) -> Result<Reply, ApiError> {
+    let topic = if wants_operations(http)? {
+        http.client.topic_with_operations(name).await
     } else {
-        call.client.topic(name, false).await
+        http.client.topic(name, false).await
     };
     let topic = topic.map_err(needs_on_topic(Describe, name))?;
-    call.json(&topic_json(call, &topic))
+    http.json(&topic_json(http, &topic))
 }
 
-pub async fn create(call: &mut Call) -> Result<Reply, ApiError> {
-    let body: CreateBody = call.read_json().await?;
+pub async fn create(http: &mut HttpRequest) -> Result<Reply, ApiError> {
+    let body: CreateBody = http.read_json().await?;
     let validate_only = body.validate_only.unwrap_or(false);
     let topic = body.into_topic()?;
     let name = &topic.name.clone();
@@ -183,7 +183,7 @@ pub async fn create(call: &mut Call) -> Result<Reply, ApiError> {
         timeout_ms: TIMEOUT_MS,
         validate_only,
     });
-    let response = change(call, request, &format!("topic {name}")).await;
+    let response = change(http, request, &format!("topic {name}")).await;
     let response = response.map_err(needs_on_topic(Create, name))?;
     let created = response!(CreateTopics, response)
         .topics
@@ -195,23 +195,23 @@ pub async fn create(call: &mut Call) -> Result<Reply, ApiError> {
         partitions: created.partitions,
         replicas: created.replication_factor,
     };
-    let reply = call.json(&summary.to_json(call))?;
+    let reply = http.json(&summary.to_json(http))?;
     if validate_only {
         return Ok(reply);
     }
-    let location = url(call, &format!("topics/{name}"));
+    let location = url(http, &format!("topics/{name}"));
     Ok(requests::created(reply, Some(location)))
 }
 
-pub async fn grow(call: &mut Call, name: &str) -> Result<Reply, ApiError> {
+pub async fn grow(http: &mut HttpRequest, name: &str) -> Result<Reply, ApiError> {
     let GrowBody {
         partitions_count: Integer(partitions),
-    } = call.read_json().await?;
+    } = http.read_json().await?;
     let grow = async {
-        let topic = call.client.topic(name, false).await?;
+        let topic = http.client.topic(name, false).await?;
         let request = create_partitions_request(name, partitions, TIMEOUT_MS);
         change(
-            call,
+            http,
             Request::CreatePartitions(request),
             &format!("topic {name}"),
         )
@@ -220,26 +220,26 @@ pub async fn grow(call: &mut Call, name: &str) -> Result<Reply, ApiError> {
             partitions,
             ..Summary::of(&topic)
         };
-        call.json(&grown.to_json(call))
+        http.json(&grown.to_json(http))
     };
     grow.await.map_err(needs_on_topic(Alter, name))
 }
 
-pub async fn delete(call: &Call, name: &str) -> Result<Reply, ApiError> {
+pub async fn delete(http: &HttpRequest, name: &str) -> Result<Reply, ApiError> {
     let request = delete_topic_request(name, TIMEOUT_MS);
-    let deleted = change(call, request, &format!("topic {name}")).await;
+    let deleted = change(http, request, &format!("topic {name}")).await;
     deleted.map_err(needs_on_topic(Delete, name))?;
     Ok(reply::no_content())
 }
 
-pub async fn delete_records(call: &mut Call, name: &str) -> Result<Reply, ApiError> {
-    let body: TrimBody = call.read_json().await?;
-    let trimmed = trim(call, name, &body).await;
+pub async fn delete_records(http: &mut HttpRequest, name: &str) -> Result<Reply, ApiError> {
+    let body: TrimBody = http.read_json().await?;
+    let trimmed = trim(http, name, &body).await;
     trimmed.map_err(needs_on_topic(Delete, name))
 }
 
-async fn trim(call: &Call, name: &str, body: &TrimBody) -> Result<Reply, ApiError> {
-    let client = &call.client;
+async fn trim(http: &HttpRequest, name: &str, body: &TrimBody) -> Result<Reply, ApiError> {
+    let client = &http.client;
     let only = body.partition_id.map(|Integer(it)| it);
     let positions = match (body.to, &body.offsets, only) {
         (Some(Parsed(to)), None, _) => in_each(client, name, only, to).await?,
@@ -257,6 +257,7 @@ async fn trim(call: &Call, name: &str, body: &TrimBody) -> Result<Reply, ApiErro
         }
     };
     let planned = plan(client, name, &positions).await?;
+    check_offsets(name, &positions, &planned)?;
     let after = planned
         .iter()
         .map(|(index, it)| (*index, it.after))
@@ -275,5 +276,5 @@ async fn trim(call: &Call, name: &str, body: &TrimBody) -> Result<Reply, ApiErro
     let each = planned.iter().map(|(index, it)| {
         json!({"partition_id": index, "before": it.start, "after": it.after, "end": it.end})
     });
-    call.json(&json!({"data": Value::from_iter(each)}))
+    http.json(&json!({"data": Value::from_iter(each)}))
 }

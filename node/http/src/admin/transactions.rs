@@ -7,9 +7,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use serde::Deserialize;
 
-use crate::call::Call;
 use crate::client::{with_retries, Client};
 use crate::error::{check, needs, ApiError};
+use crate::http_request::HttpRequest;
 use crate::reply::{self, Reply};
 
 #[derive(Deserialize)]
@@ -59,11 +59,11 @@ async fn fence(client: &Client, id: &str) -> Result<(), ApiError> {
     send(request).await.map(drop)
 }
 
-pub async fn abort(call: &mut Call) -> Result<Reply, ApiError> {
+pub async fn abort(http: &mut HttpRequest) -> Result<Reply, ApiError> {
     let AbortBody {
         transactional_id: id,
-    } = call.read_json().await?;
-    let fenced = fence(&call.client, &id).await;
+    } = http.read_json().await?;
+    let fenced = fence(&http.client, &id).await;
     fenced.map_err(needs(
         AclOperation::Write,
         AclResourceType::TransactionalId,

@@ -11,9 +11,9 @@ use seedlog_core::sasl::{Mechanism, ScramHash, ITERATIONS};
 use serde::Deserialize;
 
 use super::requests::{self, authorizer, change};
-use crate::call::Call;
 use crate::client::{permits, Client};
 use crate::error::{needs_on_cluster, ApiError};
+use crate::http_request::HttpRequest;
 use crate::reply::{self, Reply};
 use crate::workers;
 
@@ -32,17 +32,20 @@ struct DeleteBody {
 }
 
 /// Describes one user, or all.
-pub async fn describe(call: &Call, name: Option<&str>) -> Result<Vec<DescribedUser>, ApiError> {
+pub async fn describe(
+    http: &HttpRequest,
+    name: Option<&str>,
+) -> Result<Vec<DescribedUser>, ApiError> {
     let users = name.map(|it| vec![Named { name: it.into() }]);
     let request =
         Request::DescribeUserScramCredentials(DescribeUserScramCredentialsRequest { users });
-    let response = call.client.call(request).await?;
+    let response = http.client.call(request).await?;
     Ok(users_in(response!(DescribeUserScramCredentials, response))?)
 }
 
 /// Reads the superusers with the broker's rights. Only a client with ALTER on the cluster may learn of the result.
-pub async fn super_users(call: &Call) -> Result<Vec<String>, ApiError> {
-    let broker = Client::new(call.client.brokers.clone(), Identity::BROKER);
+pub async fn super_users(http: &HttpRequest) -> Result<Vec<String>, ApiError> {
+    let broker = Client::new(http.client.brokers.clone(), Identity::BROKER);
     Ok(authorizer(&broker).await?.super_users)
 }
 
@@ -55,15 +58,18 @@ async fn may_alter_cluster(client: &Client) -> Result<bool, ApiError> {
     Ok(permits(operations, Alter))
 }
 
-async fn check_lockout(call: &Call, deletions: &[CredentialDeletion]) -> Result<(), ApiError> {
-    let login = match call.session.mechanism() {
+async fn check_lockout(
+    http: &HttpRequest,
+    deletions: &[CredentialDeletion],
+) -> Result<(), ApiError> {
+    let login = match http.session.mechanism() {
         Some(Mechanism::Plain) => Login::Password(Mechanism::Plain),
-        _ => Login::Passwordless(&call.client.identity.principal),
+        _ => Login::Passwordless(&http.client.identity.principal),
     };
-    let (super_users, users) = (super_users(call).await?, describe(call, None).await?);
+    let (super_users, users) = (super_users(http).await?, describe(http, None).await?);
     match check_deletions(deletions, &super_users, &users, login) {
         // The core refuses any other client, and logs the denial.
-        Err(why) if may_alter_cluster(&call.client).await? => Err(ApiError::new(
+        Err(why) if may_alter_cluster(&http.client).await? => Err(ApiError::new(
             ApiError::WRONG_STATE,
             format!("{why}; first give another superuser a password, or force the deletion"),
         )),
@@ -72,31 +78,31 @@ async fn check_lockout(call: &Call, deletions: &[CredentialDeletion]) -> Result<
 }
 
 async fn send(
-    call: &Call,
+    http: &HttpRequest,
     name: &str,
     request: AlterUserScramCredentialsRequest,
 ) -> Result<Reply, ApiError> {
     let request = Request::AlterUserScramCredentials(request);
-    let altered = change(call, request, &format!("user {name}")).await;
+    let altered = change(http, request, &format!("user {name}")).await;
     altered.map_err(needs_on_cluster(Alter))?;
     Ok(reply::no_content())
 }
 
-pub async fn list(call: &Call) -> Result<Reply, ApiError> {
-    let users = describe(call, None)
+pub async fn list(http: &HttpRequest) -> Result<Reply, ApiError> {
+    let users = describe(http, None)
         .await
         .map_err(needs_on_cluster(Describe))?;
-    requests::list(call, "KafkaUserList", "users", users.iter().map(user_json))
+    requests::list(http, "KafkaUserList", "users", users.iter().map(user_json))
 }
 
 /// Sets the password for both mechanisms.
-pub async fn alter(call: &mut Call) -> Result<Reply, ApiError> {
-    let body: AlterBody = call.read_json().await?;
+pub async fn alter(http: &mut HttpRequest) -> Result<Reply, ApiError> {
+    let body: AlterBody = http.read_json().await?;
     let name = user_name(&body.name).map_err(ApiError::invalid)?;
     let password = parse_password(body.password.as_bytes());
     let password = password.map_err(|it| ApiError::invalid(it.to_string()))?;
     // Salting takes milliseconds, which a client without any right on the cluster must not be able to spend.
-    let is_known = describe(call, Some(&name)).await;
+    let is_known = describe(http, Some(&name)).await;
     if let Some(denied) = is_known.err().filter(|it| it.code == ApiError::FORBIDDEN) {
         return Err(needs_on_cluster(Alter)(denied));
     }
@@ -107,12 +113,12 @@ pub async fn alter(call: &mut Call) -> Result<Reply, ApiError> {
         upsertions: upsertions.map_err(|it| ApiError::unavailable(it.to_string()))?,
         ..Default::default()
     };
-    send(call, &name, request).await
+    send(http, &name, request).await
 }
 
-pub async fn delete(call: &mut Call) -> Result<Reply, ApiError> {
-    let DeleteBody { name, force } = call.read_json().await?;
-    let users = describe(call, Some(&name))
+pub async fn delete(http: &mut HttpRequest) -> Result<Reply, ApiError> {
+    let DeleteBody { name, force } = http.read_json().await?;
+    let users = describe(http, Some(&name))
         .await
         .map_err(needs_on_cluster(Alter))?;
     let credentials = users.iter().flat_map(|it| &it.credentials);
@@ -125,7 +131,7 @@ pub async fn delete(call: &mut Call) -> Result<Reply, ApiError> {
         ..Default::default()
     };
     if force != Some(true) {
-        check_lockout(call, &request.deletions).await?;
+        check_lockout(http, &request.deletions).await?;
     }
-    send(call, &name, request).await
+    send(http, &name, request).await
 }

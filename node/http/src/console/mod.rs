@@ -17,8 +17,8 @@ mod transactions;
 
 use tokio::sync::Semaphore;
 
-use super::call::Call;
 use super::error::ApiError;
+use super::http_request::HttpRequest;
 use super::reply::Reply;
 use survey::Survey;
 
@@ -41,20 +41,20 @@ impl Default for Console {
 
 impl Console {
     /// Serves the path below `/ui/api/`.
-    pub async fn route(&self, call: &Call, path: &[&str]) -> Result<Reply, ApiError> {
+    pub async fn route(&self, http: &HttpRequest, path: &[&str]) -> Result<Reply, ApiError> {
         // The list of brokers is small, and must not wait behind the others.
         let _turn = match path {
             ["cluster"] => None,
             _ => self.surveys.acquire().await.ok(),
         };
-        let survey = &Survey::new(&call.client);
+        let survey = &Survey::new(&http.client);
         let text = |name| {
-            call.parameter::<String>(name, "text")
+            http.parameter::<String>(name, "text")
                 .map(Option::unwrap_or_default)
         };
-        let number = |name| call.number(name).map(Option::unwrap_or_default);
+        let number = |name| http.number(name).map(Option::unwrap_or_default);
         let mut body = match *path {
-            ["cluster"] => cluster::brokers(survey, call.has_admin).await?,
+            ["cluster"] => cluster::brokers(survey, http.has_admin).await?,
             ["broker"] => broker::one(survey, number("id")?).await?,
             ["map"] => map::page(survey, &text("filter")?, number("page")? as usize).await?,
             ["topics"] => topics::list(survey).await?,
@@ -67,6 +67,6 @@ impl Console {
             _ => return Err(ApiError::new(404, "the console has no such route")),
         };
         body["missing"] = survey.missing();
-        call.json(&body)
+        http.json(&body)
     }
 }

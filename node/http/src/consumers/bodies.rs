@@ -4,9 +4,9 @@ use seedlog_client::position::Position;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::call::Format;
 use crate::client::Client;
 use crate::error::ApiError;
+use crate::http_request::Format;
 use crate::json::{List, Object};
 use crate::offset_check::check_position;
 use crate::scalars::{timestamp_ms, unquoted, Integer};

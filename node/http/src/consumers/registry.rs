@@ -18,9 +18,9 @@ use tokio::time::{sleep, Instant};
 use super::bodies::{Creation, Offsets, Partitions, Seek, Topics};
 use super::coordinator;
 use super::instance::{positions_at, Instance};
-use crate::call::{Call, Format};
 use crate::client::{with_retries, Client};
 use crate::error::ApiError;
+use crate::http_request::{Format, HttpRequest};
 use crate::json::Object;
 use crate::memory::Charge;
 use crate::path::{InstancePath, Resource};
@@ -74,8 +74,8 @@ async fn maintain(table: Table, address: Address, entry: Rc<Entry>, client: Clie
     entry.instance.lock().await.leave(&client).await;
 }
 
-async fn read_keys(call: &mut Call) -> Result<Vec<TopicPartition>, ApiError> {
-    let partitions = call.read_json::<Partitions>().await?.partitions.0;
+async fn read_keys(http: &mut HttpRequest) -> Result<Vec<TopicPartition>, ApiError> {
+    let partitions = http.read_json::<Partitions>().await?.partitions.0;
     Ok(partitions
         .into_iter()
         .map(|Object(it)| TopicPartition::new(&it.topic.0, it.partition.0))
@@ -83,36 +83,40 @@ async fn read_keys(call: &mut Call) -> Result<Vec<TopicPartition>, ApiError> {
 }
 
 impl Consumers {
-    pub async fn route(&self, mut call: Call, path: InstancePath<'_>) -> Result<Reply, ApiError> {
-        let principal = call.client.identity.principal.clone();
+    pub async fn route(
+        &self,
+        mut http: HttpRequest,
+        path: InstancePath<'_>,
+    ) -> Result<Reply, ApiError> {
+        let principal = http.client.identity.principal.clone();
         let address = (principal, path.group.into(), path.name.into());
         let entry = self.0.borrow().get(&address).cloned().ok_or_else(|| {
             let why = "this broker has no such instance; it ends after 5 idle minutes, and with its broker";
             ApiError::new(ApiError::NO_INSTANCE, why)
         })?;
         entry.used_at.set(Instant::now());
-        match (path.resource, call.head.method.clone()) {
+        match (path.resource, http.head.method.clone()) {
             (Resource::Instance, _) => {
                 self.0.borrow_mut().remove(&address);
-                entry.unsubscribe(&call).await
+                entry.unsubscribe(&http).await
             }
-            (Resource::Records, _) => entry.poll(&call).await,
-            (Resource::Subscription, Method::POST) => entry.subscribe(&mut call).await,
-            (Resource::Subscription, Method::DELETE) => entry.unsubscribe(&call).await,
-            (Resource::Subscription, _) => entry.subscription(&call).await,
-            (Resource::Assignments, Method::POST) => entry.assign(&mut call).await,
-            (Resource::Assignments, _) => entry.assignment(&call).await,
-            (Resource::Offsets, Method::POST) => entry.commit(&mut call).await,
-            (Resource::Offsets, _) => entry.committed(&mut call).await,
-            (Resource::Positions, _) => entry.seek(&mut call).await,
-            (Resource::PositionsAt(time), _) => entry.seek_to(&mut call, time).await,
+            (Resource::Records, _) => entry.poll(&http).await,
+            (Resource::Subscription, Method::POST) => entry.subscribe(&mut http).await,
+            (Resource::Subscription, Method::DELETE) => entry.unsubscribe(&http).await,
+            (Resource::Subscription, _) => entry.subscription(&http).await,
+            (Resource::Assignments, Method::POST) => entry.assign(&mut http).await,
+            (Resource::Assignments, _) => entry.assignment(&http).await,
+            (Resource::Offsets, Method::POST) => entry.commit(&mut http).await,
+            (Resource::Offsets, _) => entry.committed(&mut http).await,
+            (Resource::Positions, _) => entry.seek(&mut http).await,
+            (Resource::PositionsAt(time), _) => entry.seek_to(&mut http, time).await,
         }
     }
 
-    pub async fn create(&self, mut call: Call, group: &str) -> Result<Reply, ApiError> {
+    pub async fn create(&self, mut http: HttpRequest, group: &str) -> Result<Reply, ApiError> {
         // Without this check of the group's ACLs, anybody could use up the instances or the pool.
-        with_retries(async || call.client.coordinator(group).await).await?;
-        let body: Creation = call.read_optional_json().await?.unwrap_or_default();
+        with_retries(async || http.client.coordinator(group).await).await?;
+        let body: Creation = http.read_optional_json().await?.unwrap_or_default();
         let name = match body.id.or(body.name) {
             Some(name) if [".", ".."].contains(&&name.0[..]) => {
                 return Err(ApiError::invalid("a path cannot hold this name"))
@@ -123,7 +127,7 @@ impl Consumers {
                 .to_base64(),
         };
         let address = (
-            call.client.identity.principal.clone(),
+            http.client.identity.principal.clone(),
             group.to_string(),
             name.clone(),
         );
@@ -141,37 +145,37 @@ impl Consumers {
                 body.reset.unwrap_or_default(),
                 auto_commit,
             )),
-            reader: Reader::new(call.limits.clone()),
+            reader: Reader::new(http.limits.clone()),
             used_at: Cell::new(Instant::now()),
             charge: Cell::default(),
-            _stream: call.limits.open_stream()?,
+            _stream: http.limits.open_stream()?,
         });
         self.0.borrow_mut().insert(address.clone(), entry.clone());
         spawn_local(maintain(
             self.0.clone(),
             address,
             entry,
-            call.client.clone(),
+            http.client.clone(),
         ));
         let [in_group, named] = [group, &name].map(|it| utf8_percent_encode(it, ESCAPED));
-        let base_uri = format!("{}/consumers/{in_group}/instances/{named}", call.base_url);
-        call.json(&json!({"instance_id": name, "base_uri": base_uri}))
+        let base_uri = format!("{}/consumers/{in_group}/instances/{named}", http.base_url);
+        http.json(&json!({"instance_id": name, "base_uri": base_uri}))
     }
 }
 
 impl Entry {
-    fn reserve(call: &Call, items: usize) -> Result<Charge, ApiError> {
+    fn reserve(http: &HttpRequest, items: usize) -> Result<Charge, ApiError> {
         let mut charge = Charge::default();
-        call.limits
+        http.limits
             .pool
             .take(&mut charge, items * ITEM_BYTES)
             .map(|()| charge)
     }
 
-    async fn subscribe(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let body: Topics = call.read_json().await?;
+    async fn subscribe(&self, http: &mut HttpRequest) -> Result<Reply, ApiError> {
+        let body: Topics = http.read_json().await?;
         let (items, subscription) = match (body.topics, body.topic_pattern) {
-            (Some(names), _) if names.0.is_empty() => return self.unsubscribe(call).await,
+            (Some(names), _) if names.0.is_empty() => return self.unsubscribe(http).await,
             (Some(names), _) => (
                 names.0.len(),
                 Subscription::Topics(names.0.into_iter().map(|it| it.0).collect()),
@@ -179,25 +183,25 @@ impl Entry {
             (None, Some(pattern)) => (1, Subscription::Pattern(pattern.0)),
             (None, None) => return Ok(reply::no_content()),
         };
-        let (charge, mut instance) = (Entry::reserve(call, items)?, self.instance.lock().await);
-        instance.commit_automatically(&call.client).await?;
-        instance.subscribe(&call.client, subscription).await?;
+        let (charge, mut instance) = (Entry::reserve(http, items)?, self.instance.lock().await);
+        instance.commit_automatically(&http.client).await?;
+        instance.subscribe(&http.client, subscription).await?;
         self.charge.set(charge);
         // With auto.offset.reset=latest, a record that is produced after this response must not be skipped. The next
         // poll reports an error.
-        let _ = instance.look_up_positions(&call.client).await;
+        let _ = instance.look_up_positions(&http.client).await;
         Ok(reply::no_content())
     }
 
-    async fn unsubscribe(&self, call: &Call) -> Result<Reply, ApiError> {
+    async fn unsubscribe(&self, http: &HttpRequest) -> Result<Reply, ApiError> {
         let mut instance = self.instance.lock().await;
-        let committed = instance.commit_automatically(&call.client).await;
-        instance.leave(&call.client).await;
+        let committed = instance.commit_automatically(&http.client).await;
+        instance.leave(&http.client).await;
         self.charge.take();
         committed.map(|()| reply::no_content())
     }
 
-    async fn subscription(&self, call: &Call) -> Result<Reply, ApiError> {
+    async fn subscription(&self, http: &HttpRequest) -> Result<Reply, ApiError> {
         let instance = self.instance.lock().await;
         let consumer = &instance.consumer;
         let topics = match consumer.member.as_ref().map(|it| &it.subscription) {
@@ -207,13 +211,13 @@ impl Entry {
             }
             None => BTreeSet::new(),
         };
-        call.json(&json!({"topics": topics}))
+        http.json(&json!({"topics": topics}))
     }
 
-    async fn assign(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let keys = BTreeSet::from_iter(read_keys(call).await?);
+    async fn assign(&self, http: &mut HttpRequest) -> Result<Reply, ApiError> {
+        let keys = BTreeSet::from_iter(read_keys(http).await?);
         for topic in BTreeSet::from_iter(keys.iter().map(|it| &it.topic)) {
-            let count = call.client.topic(topic, false).await?.partitions.len() as i32;
+            let count = http.client.topic(topic, false).await?.partitions.len() as i32;
             let is_missing =
                 |it: &&TopicPartition| it.topic == *topic && !(0..count).contains(&it.index);
             if let Some(key) = keys.iter().find(is_missing) {
@@ -221,57 +225,57 @@ impl Entry {
             }
         }
         let (charge, mut instance) = (
-            Entry::reserve(call, keys.len())?,
+            Entry::reserve(http, keys.len())?,
             self.instance.lock().await,
         );
-        instance.assign(&call.client, keys).await?;
+        instance.assign(&http.client, keys).await?;
         self.charge.set(charge);
-        let _ = instance.look_up_positions(&call.client).await;
+        let _ = instance.look_up_positions(&http.client).await;
         Ok(reply::no_content())
     }
 
-    async fn assignment(&self, call: &Call) -> Result<Reply, ApiError> {
+    async fn assignment(&self, http: &HttpRequest) -> Result<Reply, ApiError> {
         let instance = self.instance.lock().await;
         let keys = instance.consumer.assignment().keys();
         let partitions = keys.map(|it| json!({"topic": it.topic, "partition": it.index}));
-        call.json(&json!({"partitions": Value::from_iter(partitions)}))
+        http.json(&json!({"partitions": Value::from_iter(partitions)}))
     }
 
     /// The client names the last offset that it has processed, and Kafka stores the next one to read.
-    async fn commit(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let body: Option<Offsets> = call.read_optional_json().await?;
+    async fn commit(&self, http: &mut HttpRequest) -> Result<Reply, ApiError> {
+        let body: Option<Offsets> = http.read_optional_json().await?;
         let mut instance = self.instance.lock().await;
         if let Some(given) = body.and_then(|it| it.offsets) {
             let mut offsets = BTreeMap::new();
             let mut metadata = BTreeMap::new();
             for Object(it) in given.0 {
                 let key = TopicPartition::new(&it.topic.0, it.partition.0);
-                offsets.insert(key.clone(), it.checked(&call.client, -1).await? + 1);
+                offsets.insert(key.clone(), it.checked(&http.client, -1).await? + 1);
                 metadata.insert(key, it.metadata);
             }
             let metadata_of = |key: &TopicPartition| metadata[key].clone();
-            instance.commit(&call.client, offsets, metadata_of).await?;
+            instance.commit(&http.client, offsets, metadata_of).await?;
         } else {
-            instance.commit_delivered(&call.client).await?;
+            instance.commit_delivered(&http.client).await?;
         }
-        call.json(&json!([]))
+        http.json(&json!([]))
     }
 
-    async fn committed(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let keys = read_keys(call).await?;
+    async fn committed(&self, http: &mut HttpRequest) -> Result<Reply, ApiError> {
+        let keys = read_keys(http).await?;
         let group = self.instance.lock().await.consumer.group.clone();
-        let found = coordinator::committed(&call.client, &group, &keys, Clone::clone).await?;
+        let found = coordinator::committed(&http.client, &group, &keys, Clone::clone).await?;
         let offsets = found.into_iter().map(|(key, it)| {
             json!({"topic": key.topic, "partition": key.index, "offset": it.offset, "metadata": it.metadata.unwrap_or_default()})
         });
-        call.json(&json!({"offsets": Value::from_iter(offsets)}))
+        http.json(&json!({"offsets": Value::from_iter(offsets)}))
     }
 
-    async fn seek(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let body: Seek = call.read_json().await?;
+    async fn seek(&self, http: &mut HttpRequest) -> Result<Reply, ApiError> {
+        let body: Seek = http.read_json().await?;
         let mut positions = BTreeMap::new();
         for Object(it) in body.offsets.unwrap_or_default().0 {
-            let offset = it.checked(&call.client, 0).await?;
+            let offset = it.checked(&http.client, 0).await?;
             positions.insert(TopicPartition::new(&it.topic.0, it.partition.0), offset);
         }
         let mut by_time = BTreeMap::<_, Vec<TopicPartition>>::new();
@@ -285,32 +289,32 @@ impl Entry {
         let keys = positions.keys().chain(by_time.values().flatten());
         instance.check_assigned(&Vec::from_iter(keys.cloned()))?;
         for (time, keys) in by_time {
-            positions.extend(positions_at(&call.client, &keys, time).await?);
+            positions.extend(positions_at(&http.client, &keys, time).await?);
         }
         instance.seek(positions);
         Ok(reply::no_content())
     }
 
-    async fn seek_to(&self, call: &mut Call, time: i64) -> Result<Reply, ApiError> {
-        let (keys, mut instance) = (read_keys(call).await?, self.instance.lock().await);
+    async fn seek_to(&self, http: &mut HttpRequest, time: i64) -> Result<Reply, ApiError> {
+        let (keys, mut instance) = (read_keys(http).await?, self.instance.lock().await);
         instance.check_assigned(&keys)?;
-        instance.seek(positions_at(&call.client, &keys, time).await?);
+        instance.seek(positions_at(&http.client, &keys, time).await?);
         Ok(reply::no_content())
     }
 
     /// It does not hold the instance while it waits, so heartbeats and other requests go on.
-    async fn poll(&self, call: &Call) -> Result<Reply, ApiError> {
-        guard::check_deliberate(&call.head)?;
-        if call.accepted_format()?.is_some_and(|it| it != self.format) {
+    async fn poll(&self, http: &HttpRequest) -> Result<Reply, ApiError> {
+        guard::check_deliberate(&http.head)?;
+        if http.accepted_format()?.is_some_and(|it| it != self.format) {
             return Err(ApiError::new(
                 ApiError::WRONG_FORMAT,
                 "Accept names another format than the instance has",
             ));
         }
         let (client, deadline, mut page) = (
-            &call.client,
-            records::deadline(call)?,
-            records::page(call, self.format)?,
+            &http.client,
+            records::deadline(http)?,
+            records::page(http, self.format)?,
         );
         self.instance
             .lock()
@@ -322,7 +326,7 @@ impl Entry {
             let after = instance.read(client, &self.reader, &mut page).await?;
             let left = deadline.checked_duration_since(Instant::now());
             let Some(left) = left.filter(|_| page.is_empty()) else {
-                return call
+                return http
                     .encoded(page.finish())
                     .inspect(|_| instance.seek(after));
             };
@@ -333,7 +337,7 @@ impl Entry {
             self.reader
                 .wait(client, &positions, left.min(RECHECK))
                 .await;
-            call.session.identity().await?;
+            http.session.identity().await?;
         }
     }
 }

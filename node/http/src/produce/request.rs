@@ -15,9 +15,9 @@ use serde_json::json;
 use super::producer::Producer;
 use crate::body::COPIES;
 use crate::brokers::Leaders;
-use crate::call::Call;
 use crate::client::with_retries;
 use crate::error::{check, ApiError};
+use crate::http_request::HttpRequest;
 use crate::memory::{Charge, Pool};
 use crate::reply::Reply;
 
@@ -49,24 +49,24 @@ pub type Draft = (Option<i32>, Record);
 pub type Delivery = (i32, Result<Written, ApiError>);
 
 /// `POST /producers`.
-pub async fn new_producer(call: &Call) -> Result<Reply, ApiError> {
+pub async fn new_producer(http: &HttpRequest) -> Result<Reply, ApiError> {
     let id = with_retries(async || {
         let request = Request::InitProducerId(InitProducerIdRequest::default());
-        let told = response!(InitProducerId, call.client.call(request).await?);
+        let told = response!(InitProducerId, http.client.call(request).await?);
         check(told.error, "a producer id").map(|()| told.producer_id)
     });
-    call.json(&json!({"producer_id": id.await?}))
+    http.json(&json!({"producer_id": id.await?}))
 }
 
 /// The producer id, epoch and sequence of a client that numbers its records.
 pub fn own_producer(
-    call: &Call,
+    http: &HttpRequest,
     names_partition: bool,
 ) -> Result<Option<records::Producer>, ApiError> {
     let (id, sequence) =
         match (
-            call.header("seedlog-producer"),
-            call.header("seedlog-sequence"),
+            http.header("seedlog-producer"),
+            http.header("seedlog-sequence"),
         ) {
             (None, None) => return Ok(None),
             _ if !names_partition => return Err(ApiError::invalid(
@@ -86,15 +86,15 @@ pub fn own_producer(
 }
 
 /// Fails while the client's quota is in debt. A route checks before its body and after, because that may take long.
-pub fn check_quota(call: &Call) -> Result<(), ApiError> {
-    call.client
+pub fn check_quota(http: &HttpRequest) -> Result<(), ApiError> {
+    http.client
         .brokers
-        .check_quota(QuotaKind::Produce, &call.client.identity.principal)
+        .check_quota(QuotaKind::Produce, &http.client.identity.principal)
 }
 
 /// The value of `Idempotency-Key`.
-pub fn idempotency_key(call: &Call) -> Result<Option<String>, ApiError> {
-    match call.head.headers.get(IDEMPOTENCY_KEY).map(|it| it.to_str()) {
+pub fn idempotency_key(http: &HttpRequest) -> Result<Option<String>, ApiError> {
+    match http.head.headers.get(IDEMPOTENCY_KEY).map(|it| it.to_str()) {
         None => Ok(None),
         Some(Ok(key)) if key.len() <= IDEMPOTENCY_KEY_BYTES_MAX => Ok(Some(key.into())),
         Some(_) => Err(ApiError::invalid(format!(
@@ -110,8 +110,12 @@ pub fn add_idempotency_key(record: &mut Record, key: Option<&str>, nth: usize) {
 }
 
 /// Finds or creates the topic. It uses the broker's rights, so the caller must have checked that the client may write.
-pub async fn leaders(call: &Call, topic: &str, drafts: &[Draft]) -> Result<Rc<Leaders>, ApiError> {
-    match call.client.brokers.leaders(topic).await {
+pub async fn leaders(
+    http: &HttpRequest,
+    topic: &str,
+    drafts: &[Draft],
+) -> Result<Rc<Leaders>, ApiError> {
+    match http.client.brokers.leaders(topic).await {
         Ok(leaders)
             if drafts
                 .iter()
@@ -119,10 +123,10 @@ pub async fn leaders(call: &Call, topic: &str, drafts: &[Draft]) -> Result<Rc<Le
         {
             Ok(leaders)
         }
-        _ => Ok(call
+        _ => Ok(http
             .client
             .brokers
-            .learn(&call.client.topic(topic, true).await?)),
+            .learn(&http.client.topic(topic, true).await?)),
     }
 }
 
@@ -151,7 +155,7 @@ pub struct Destination<'a> {
 /// Writes records whose partitions exist, and returns when each is acknowledged or has failed.
 pub async fn deliver(
     producer: &Producer,
-    call: &mut Call,
+    http: &mut HttpRequest,
     Destination {
         topic,
         leaders,
@@ -178,15 +182,15 @@ pub async fn deliver(
     }));
     let indexes = Vec::from_iter(records.iter().map(|it| it.0));
     let submission = Submission {
-        identity: call.client.identity.clone(),
+        identity: http.client.identity.clone(),
         topic: topic.into(),
         records,
         producer: own,
     };
     let (outcomes, charge) = producer
-        .produce(submission, std::mem::take(&mut call.charge))
+        .produce(submission, std::mem::take(&mut http.charge))
         .await;
-    call.charge = charge;
+    http.charge = charge;
     let each = indexes.into_iter().zip(outcomes);
     each.map(|(index, it)| {
         (

@@ -11,8 +11,8 @@ use serde_json::value::RawValue;
 use super::headers::Headers;
 use super::producer::Producer;
 use super::request::{self, Delivery, Destination, Draft, RECORDS_MAX};
-use crate::call::{Call, Format};
 use crate::error::ApiError;
+use crate::http_request::{Format, HttpRequest};
 use crate::json::{self, List, Object};
 use crate::reply::{self, Reply};
 use crate::scalars::Integer;
@@ -79,9 +79,9 @@ fn key(body: &Bytes, options: Options, raw: &RawValue) -> Result<Bytes, ApiError
 }
 
 /// `format=text` spares the users of `curl --json` a content type. Like any unknown parameter, another value is ignored.
-fn body_format(call: &Call) -> Result<Format, ApiError> {
+fn body_format(http: &HttpRequest) -> Result<Format, ApiError> {
     Ok(
-        match (call.content_format()?, call.parameter("format", "")) {
+        match (http.content_format()?, http.parameter("format", "")) {
             (Format::Json, Ok(Some(Format::Text))) => Format::Text,
             (by_type, _) => by_type,
         },
@@ -157,13 +157,13 @@ fn encode(deliveries: &[Delivery]) -> Vec<u8> {
 
 /// Reads the body's records, and charges them.
 async fn read_records(
-    call: &mut Call,
+    http: &mut HttpRequest,
     options: Options,
     key: Option<String>,
 ) -> Result<Vec<Draft>, ApiError> {
-    let body = call.read_body().await?;
-    let pool = call.limits.pool.clone();
-    let mut charge = std::mem::take(&mut call.charge);
+    let body = http.read_body().await?;
+    let pool = http.limits.pool.clone();
+    let mut charge = std::mem::take(&mut http.charge);
     let job = workers::run(body.len(), move || {
         let mut drafts = parse(&body, options)?;
         let records = drafts.iter().map(|(_, record)| record);
@@ -174,35 +174,35 @@ async fn read_records(
         Ok::<_, ApiError>((drafts, charge))
     });
     let (drafts, charge) = job.await?;
-    call.charge = charge;
+    http.charge = charge;
     Ok(drafts)
 }
 
 pub async fn produce(
     producer: &Producer,
-    mut call: Call,
+    mut http: HttpRequest,
     topic: &str,
     partition: Option<i32>,
 ) -> Result<Reply, ApiError> {
     let options = Options {
-        format: body_format(&call)?,
+        format: body_format(&http)?,
         partition,
-        has_verbatim_keys: call.has_verbatim_keys,
+        has_verbatim_keys: http.has_verbatim_keys,
         // The other content types name a format without a schema, and Confluent's proxy then ignores one.
-        refuses_schema: call.media_type() == reply::JSON,
+        refuses_schema: http.media_type() == reply::JSON,
     };
-    let own = request::own_producer(&call, partition.is_some())?;
-    let key = request::idempotency_key(&call)?;
-    request::check_quota(&call)?;
-    producer.writers().check(&call.client, topic).await?;
-    let drafts = read_records(&mut call, options, key).await?;
+    let own = request::own_producer(&http, partition.is_some())?;
+    let key = request::idempotency_key(&http)?;
+    request::check_quota(&http)?;
+    producer.writers().check(&http.client, topic).await?;
+    let drafts = read_records(&mut http, options, key).await?;
     if own.is_some() && drafts.iter().any(|(named, _)| *named != partition) {
         return Err(ApiError::invalid(
             "a record names another partition than the path, which Seedlog-Sequence counts in",
         ));
     }
-    request::check_quota(&call)?;
-    let leaders = request::leaders(&call, topic, &drafts).await?;
+    request::check_quota(&http)?;
+    let leaders = request::leaders(&http, topic, &drafts).await?;
     if let Some(index) = drafts
         .iter()
         .filter_map(|it| it.0)
@@ -213,14 +213,14 @@ pub async fn produce(
     let destination = Destination {
         topic,
         leaders: &leaders,
-        turn: call.client.brokers.next_turn(),
+        turn: http.client.brokers.next_turn(),
     };
-    let deliveries = request::deliver(producer, &mut call, destination, drafts, own).await;
+    let deliveries = request::deliver(producer, &mut http, destination, drafts, own).await;
     request::require_success(deliveries.iter().map(|it| it.1.as_ref().err()))?;
     // The request's charge covers the response, so a full pool cannot hide an acknowledgement.
     Ok(reply::whole(
         StatusCode::OK,
         reply::JSON,
-        call.charge.attach(encode(&deliveries)),
+        http.charge.attach(encode(&deliveries)),
     ))
 }

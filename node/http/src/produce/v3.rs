@@ -21,8 +21,8 @@ use super::headers::Headers;
 use super::producer::Producer;
 use super::request::{self, Destination, Draft, RECORDS_MAX};
 use crate::body;
-use crate::call::Call;
 use crate::error::ApiError;
+use crate::http_request::HttpRequest;
 use crate::json::{self, List, Object, Scanner};
 use crate::reply::{self, Reply};
 use crate::scalars::{timestamp_ms, Integer};
@@ -143,8 +143,8 @@ fn field(
     Ok((Some(bytes), Some(Size { kind, size })))
 }
 
-fn parse(call: &Call, body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
-    let (key, key_size) = field(body, entry.key, |it| json::key(it, call.has_verbatim_keys))?;
+fn parse(http: &HttpRequest, body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
+    let (key, key_size) = field(body, entry.key, |it| json::key(it, http.has_verbatim_keys))?;
     let (value, value_size) = field(body, entry.value, |it| it)?;
     let timestamp = entry.timestamp.map(timestamp_ms).transpose();
     let record = Record {
@@ -166,7 +166,7 @@ fn parse(call: &Call, body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
 /// One request, which may bring its records in several groups.
 struct Upload {
     producer: Producer,
-    call: Call,
+    http: HttpRequest,
     topic: String,
     idempotency_key: Option<String>,
     /// The records so far.
@@ -176,16 +176,16 @@ struct Upload {
 }
 
 impl Upload {
-    async fn new(producer: &Producer, call: Call, topic: &str) -> Result<Upload, ApiError> {
-        call.check_content_type()?;
-        request::own_producer(&call, false)?;
-        request::check_quota(&call)?;
-        producer.writers().check(&call.client, topic).await?;
+    async fn new(producer: &Producer, http: HttpRequest, topic: &str) -> Result<Upload, ApiError> {
+        http.check_content_type()?;
+        request::own_producer(&http, false)?;
+        request::check_quota(&http)?;
+        producer.writers().check(&http.client, topic).await?;
         Ok(Upload {
             producer: producer.clone(),
-            idempotency_key: request::idempotency_key(&call)?,
-            turn: call.client.brokers.next_turn(),
-            call,
+            idempotency_key: request::idempotency_key(&http)?,
+            turn: http.client.brokers.next_turn(),
+            http,
             topic: topic.into(),
             count: 0,
         })
@@ -196,12 +196,12 @@ impl Upload {
         &mut self,
         entries: Vec<Result<Parsed, ApiError>>,
     ) -> Result<Vec<Result<Success, ApiError>>, ApiError> {
-        let (call, topic) = (&mut self.call, &self.topic[..]);
-        let pool = &call.limits.pool;
-        pool.take(&mut call.charge, entries.len() * RESULT_BYTES)?;
+        let (http, topic) = (&mut self.http, &self.topic[..]);
+        let pool = &http.limits.pool;
+        pool.take(&mut http.charge, entries.len() * RESULT_BYTES)?;
         request::charge(
             pool,
-            &mut call.charge,
+            &mut http.charge,
             entries.iter().flatten().map(|it| &it.draft.1),
             self.idempotency_key.as_deref(),
         )?;
@@ -219,7 +219,7 @@ impl Upload {
                 .flatten()
                 .map(|it| (it.draft.0, Record::default())),
         );
-        let (leaders, mut drafts) = (request::leaders(call, topic, &named).await?, Vec::new());
+        let (leaders, mut drafts) = (request::leaders(http, topic, &named).await?, Vec::new());
         let entries = Vec::from_iter(entries.into_iter().zip(numbers).map(|(entry, nth)| {
             let Parsed {
                 mut draft,
@@ -239,10 +239,10 @@ impl Upload {
             leaders: &leaders,
             turn: self.turn,
         };
-        let mut deliveries = request::deliver(&self.producer, call, destination, drafts, None)
+        let mut deliveries = request::deliver(&self.producer, http, destination, drafts, None)
             .await
             .into_iter();
-        let cluster_id = cluster_id(call);
+        let cluster_id = cluster_id(http);
         let results = entries.into_iter().map(|entry| {
             let (timestamp, key, value) = entry?;
             let (partition_id, written) = deliveries.next().expect("each draft has a delivery");
@@ -265,7 +265,7 @@ impl Upload {
     }
 
     fn respond(&mut self, bytes: Vec<u8>) -> Bytes {
-        std::mem::take(&mut self.call.charge).attach(bytes)
+        std::mem::take(&mut self.http.charge).attach(bytes)
     }
 
     /// Answers each record of a stream as soon as it is acknowledged.
@@ -278,20 +278,20 @@ impl Upload {
         loop {
             let chunk = match first.take() {
                 Some(chunk) => Ok(Ok(Some(chunk))),
-                None => timeout_at(deadline, body::next_chunk(&mut self.call.body)).await,
+                None => timeout_at(deadline, body::next_chunk(&mut self.http.body)).await,
             };
             let Some(chunk) = chunk.map_err(|_| body::too_slow())?? else {
                 return objects.finish();
             };
-            self.call
+            self.http
                 .limits
                 .pool
-                .take(&mut self.call.charge, body::COPIES * chunk.len())?;
-            let entries = objects.take(&self.call, &chunk)?;
+                .take(&mut self.http.charge, body::COPIES * chunk.len())?;
+            let entries = objects.take(&self.http, &chunk)?;
             if entries.is_empty() {
                 continue;
             }
-            let (client, is_broken) = (&self.call.client, entries.last().is_some_and(is_malformed));
+            let (client, is_broken) = (&self.http.client, entries.last().is_some_and(is_malformed));
             if let Some(pause) = client
                 .brokers
                 .pause(QuotaKind::Produce, &client.identity.principal)
@@ -299,7 +299,7 @@ impl Upload {
                 sleep(pause).await;
             }
             client.brokers.check_running()?;
-            self.call.session.identity().await?;
+            self.http.session.identity().await?;
             self.producer.writers().check(client, &self.topic).await?;
             let results = lines(&self.write(entries).await?);
             if sender.send(self.respond(results)).await.is_err() || is_broken {
@@ -325,7 +325,7 @@ impl Splitter {
     /// Parses the objects that end in this chunk. It stops after one that is not JSON, whose end is unknown.
     fn take(
         &mut self,
-        call: &Call,
+        http: &HttpRequest,
         mut chunk: &[u8],
     ) -> Result<Vec<Result<Parsed, ApiError>>, ApiError> {
         let mut entries = Vec::new();
@@ -340,7 +340,7 @@ impl Splitter {
             }
             self.partial.extend_from_slice(&chunk[..end]);
             let object = std::mem::take(&mut self.partial).freeze();
-            entries.push(json::parse(&object).and_then(|it| parse(call, &object, it)));
+            entries.push(json::parse(&object).and_then(|it| parse(http, &object, it)));
             if entries.last().is_some_and(is_malformed) {
                 return Ok(entries);
             }
@@ -372,15 +372,19 @@ fn lines(results: &[Result<Success, ApiError>]) -> Vec<u8> {
 }
 
 /// A body of a known length is one request. A chunked one is a stream, whose status is 200 whatever its records meet.
-pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Reply, ApiError> {
-    let mut upload = Upload::new(producer, call, topic).await?;
-    if upload.call.body.size_hint().exact().is_none() && !upload.call.is_gzip()? {
+pub async fn produce(
+    producer: &Producer,
+    http: HttpRequest,
+    topic: &str,
+) -> Result<Reply, ApiError> {
+    let mut upload = Upload::new(producer, http, topic).await?;
+    if upload.http.body.size_hint().exact().is_none() && !upload.http.is_gzip()? {
         let (stream, (sender, reply)) = (
-            upload.call.limits.open_stream()?,
+            upload.http.limits.open_stream()?,
             reply::stream(reply::JSON),
         );
         // A client that expects 100 Continue gets it only if the body is read before the response begins.
-        let first = timeout(FIRST_READ, body::next_chunk(&mut upload.call.body))
+        let first = timeout(FIRST_READ, body::next_chunk(&mut upload.http.body))
             .await
             .unwrap_or(Ok(None))?;
         spawn_local(async move {
@@ -393,16 +397,16 @@ pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Rep
     }
     let mut objects = Splitter::default();
     let entries = upload
-        .call
+        .http
         .read_body()
         .await
-        .and_then(|body| objects.take(&upload.call, &body))?;
+        .and_then(|body| objects.take(&upload.http, &body))?;
     match entries.last() {
         Some(last @ Err(error)) if is_malformed(last) => return Err(error.clone()),
         Some(_) => objects.finish()?,
         None => return Err(ApiError::new(400, "the body has no whole object")),
     }
-    request::check_quota(&upload.call)?;
+    request::check_quota(&upload.http)?;
     let results = upload.write(entries).await?;
     request::require_success(results.iter().map(|it| it.as_ref().err()))?;
     Ok(reply::whole(
@@ -414,12 +418,12 @@ pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Rep
 
 pub async fn produce_batch(
     producer: &Producer,
-    call: Call,
+    http: HttpRequest,
     topic: &str,
 ) -> Result<Reply, ApiError> {
-    let mut upload = Upload::new(producer, call, topic).await?;
-    let body = upload.call.read_body().await?;
-    request::check_quota(&upload.call)?;
+    let mut upload = Upload::new(producer, http, topic).await?;
+    let body = upload.http.read_body().await?;
+    request::check_quota(&upload.http)?;
     let mut entries = json::parse::<Batch>(&body)?.entries.0;
     let ids = Vec::from_iter(entries.iter_mut().filter_map(|it| it.0.id.take()));
     if entries.is_empty() || BTreeSet::from_iter(&ids).len() < entries.len() {
@@ -430,7 +434,7 @@ pub async fn produce_batch(
     let parsed = Vec::from_iter(
         entries
             .into_iter()
-            .map(|it| parse(&upload.call, &body, it.0)),
+            .map(|it| parse(&upload.http, &body, it.0)),
     );
     let results = upload.write(parsed).await?;
     let (mut successes, mut failures) = (Vec::new(), Vec::<Value>::new());

@@ -10,9 +10,9 @@ use serde_json::{json, Value};
 use tokio::task::JoinSet;
 
 use super::worker::send_outcomes;
-use crate::call::Call;
 use crate::client::Client;
 use crate::error::ApiError;
+use crate::http_request::HttpRequest;
 use crate::json::List;
 use crate::reply::Reply;
 
@@ -71,10 +71,10 @@ struct Body {
 }
 
 /// A member id, a topic and a partition index. The acknowledgements for one of these apply all or none.
-type Holder = (String, String, i32);
+type MemberPartition = (String, String, i32);
 
 impl Body {
-    fn by_holder(self) -> Result<BTreeMap<Holder, Outcomes>, ApiError> {
+    fn by_member_partition(self) -> Result<BTreeMap<MemberPartition, Outcomes>, ApiError> {
         use AcknowledgeType::{Accept, Reject, Release, Renew};
         let mut all = BTreeMap::<_, Outcomes>::new();
         for (List(receipts), kind) in [
@@ -106,7 +106,7 @@ impl Body {
 async fn send(
     client: &Client,
     group: String,
-    (member_id, name, index): Holder,
+    (member_id, name, index): MemberPartition,
     outcomes: Outcomes,
 ) -> Result<(), ApiError> {
     let topic = client.topic(&name, false).await?;
@@ -134,16 +134,16 @@ async fn send(
         })
 }
 
-pub async fn acknowledge(mut call: Call, group: &str) -> Result<Reply, ApiError> {
-    let all = Vec::from_iter(call.read_json::<Body>().await?.by_holder()?);
+pub async fn acknowledge(mut http: HttpRequest, group: &str) -> Result<Reply, ApiError> {
+    let all = Vec::from_iter(http.read_json::<Body>().await?.by_member_partition()?);
     let mut failures = Vec::new();
     for some in all.chunks(REQUESTS_MAX) {
         let mut running = JoinSet::new();
-        for (holder, outcomes) in some.iter().cloned() {
-            let (client, group) = (call.client.clone(), group.to_string());
+        for (partition, outcomes) in some.iter().cloned() {
+            let (client, group) = (http.client.clone(), group.to_string());
             running.spawn_local(async move {
-                let outcome = send(&client, group, holder.clone(), outcomes.clone()).await;
-                outcome.err().map(|error| (holder, outcomes, error))
+                let outcome = send(&client, group, partition.clone(), outcomes.clone()).await;
+                outcome.err().map(|error| (partition, outcomes, error))
             });
         }
         failures.extend(running.join_all().await.into_iter().flatten());
@@ -157,5 +157,5 @@ pub async fn acknowledge(mut call: Call, group: &str) -> Result<Reply, ApiError>
             json!({"receipt": receipt.to_string(), "error_code": error.code, "message": error.message})
         })
     });
-    call.json(&json!({"failed": Value::from_iter(failed)}))
+    http.json(&json!({"failed": Value::from_iter(failed)}))
 }

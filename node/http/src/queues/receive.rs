@@ -17,9 +17,9 @@ use tokio::time::{sleep, Instant};
 
 use super::acknowledge::{Receipt, RECEIPTS_MAX};
 use super::worker::{new_worker, send_outcomes};
-use crate::call::{Call, Format};
 use crate::client::{Client, BACKOFF};
 use crate::error::{check, ApiError};
+use crate::http_request::{Format, HttpRequest};
 use crate::reader::{unreadable, READ_LIMITS};
 use crate::reply::Reply;
 use crate::{page, records};
@@ -152,13 +152,13 @@ async fn by_leader(client: &Client, topic: &str) -> Result<Vec<(NodeId, Vec<i32>
 
 pub async fn receive(
     memberships: &Memberships,
-    call: &Call,
+    http: &HttpRequest,
     group: &str,
     topic: &str,
 ) -> Result<Reply, ApiError> {
-    call.check_parameters(&["timeout", "max_records", "format"])?;
-    let (client, deadline, format) = (&call.client, records::deadline(call)?, call.format()?);
-    let max_records = call
+    http.check_parameters(&["timeout", "max_records", "format"])?;
+    let (client, deadline, format) = (&http.client, records::deadline(http)?, http.format()?);
+    let max_records = http
         .number("max_records")?
         .unwrap_or(1)
         .clamp(1, RECEIPTS_MAX as i64) as i32;
@@ -170,7 +170,7 @@ pub async fn receive(
             id,
         },
     )?;
-    let (_stream, mut may_wait) = (call.limits.open_stream()?, false);
+    let (_stream, mut may_wait) = (http.limits.open_stream()?, false);
     loop {
         client
             .brokers
@@ -199,19 +199,19 @@ pub async fn receive(
                 .and_then(|it| encode(client, &worker, &response!(ShareFetch, it), format))
             {
                 Ok(out) if out.is_empty() => {}
-                Ok(out) => return call.encoded(out),
+                Ok(out) => return http.encoded(out),
                 Err(error) if error.code == ApiError::RETRIABLE => passing = Some(error),
                 Err(error) => return Err(error),
             }
         }
         if Instant::now() >= deadline {
-            return passing.map_or_else(|| call.encoded(b"[]".into()), Err);
+            return passing.map_or_else(|| http.encoded(b"[]".into()), Err);
         }
         if passing.is_some() {
             sleep(BACKOFF).await;
         }
         may_wait = true;
         client.brokers.check_running()?;
-        call.session.identity().await?;
+        http.session.identity().await?;
     }
 }

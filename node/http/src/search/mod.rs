@@ -20,9 +20,9 @@ use serde::Deserialize;
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
 
-use crate::call::{Call, Format, IsolationLevel};
 use crate::client::Client;
 use crate::error::{needs_on_topic, ApiError};
+use crate::http_request::{Format, HttpRequest, IsolationLevel};
 use crate::json::List;
 use crate::offset_check::check_position;
 use crate::reply::{self, Reply};
@@ -53,9 +53,9 @@ struct SearchBody {
 }
 
 /// Describes a topic that the client may read, and charges the memory for its ranges.
-async fn open(call: &mut Call, name: &str) -> Result<TopicMetadata, ApiError> {
+async fn open(http: &mut HttpRequest, name: &str) -> Result<TopicMetadata, ApiError> {
     let denied = needs_on_topic(AclOperation::Read, name);
-    let topic = call
+    let topic = http
         .client
         .topic_with_operations(name)
         .await
@@ -63,16 +63,16 @@ async fn open(call: &mut Call, name: &str) -> Result<TopicMetadata, ApiError> {
     if topic.operations & (1 << AclOperation::Read.code()) == 0 {
         // A Fetch of no partition makes the core refuse the client, and write that to the audit log.
         let topics = vec![topic_fetch(topic_ref(name), [(-1, 0)], 0)];
-        let request = Request::Fetch(fetch_request(topics, call.client.isolation, 0, 0));
+        let request = Request::Fetch(fetch_request(topics, http.client.isolation, 0, 0));
         if let error @ ErrorCode::TopicAuthorizationFailed =
-            first_error(&call.client.call(request).await?)
+            first_error(&http.client.call(request).await?)
         {
             return Err(denied(ApiError::kafka(error, name, None)));
         }
     }
-    call.limits
+    http.limits
         .pool
-        .take(&mut call.charge, topic.partitions.len() * RANGE_BYTES)?;
+        .take(&mut http.charge, topic.partitions.len() * RANGE_BYTES)?;
     Ok(topic)
 }
 
@@ -115,11 +115,11 @@ fn parse_cursor(topic: &TopicMetadata, cursor: &str) -> Result<Vec<Range>, ApiEr
 }
 
 /// Responds with one page of a search.
-pub async fn page(mut call: Call, name: &str) -> Result<Reply, ApiError> {
-    let topic = open(&mut call, name).await?;
-    let body: SearchBody = call.read_json().await?;
+pub async fn page(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError> {
+    let topic = open(&mut http, name).await?;
+    let body: SearchBody = http.read_json().await?;
     if let Some(Parsed(IsolationLevel(isolation))) = body.isolation {
-        call.client.isolation = isolation;
+        http.client.isolation = isolation;
     }
     let mut offline = Vec::new();
     let ranges = if let Some(cursor) = &body.cursor {
@@ -139,7 +139,7 @@ pub async fn page(mut call: Call, name: &str) -> Result<Reply, ApiError> {
                 .filter(|it| indexes.remove(it)),
         );
         let [start, end] = [body.start, body.end].map(|it| it.map(|Parsed(it)| it));
-        ranges(&call.client, name, indexes, start, end).await?
+        ranges(&http.client, name, indexes, start, end).await?
     };
     let records_max = body.max_records.map_or(PAGE_RECORDS, |Integer(it)| it);
     let query = Query {
@@ -150,7 +150,7 @@ pub async fn page(mut call: Call, name: &str) -> Result<Reply, ApiError> {
         order: body.order.unwrap_or(Order::Oldest),
         records_max: records_max.clamp(1, PAGE_RECORDS_MAX),
     };
-    let mut scan = Scan::new(&call, query, topic.id, ranges);
+    let mut scan = Scan::new(&http, query, topic.id, ranges);
     let before = scan.offset_count();
     let found = scan.next_page().await?;
     let remaining = scan.offset_count();
@@ -164,38 +164,38 @@ pub async fn page(mut call: Call, name: &str) -> Result<Reply, ApiError> {
     });
     let summary = summary.to_string();
     let fields = summary.trim_end_matches('}').as_bytes();
-    call.encoded([fields, b",\"records\":[", &found.records.join(&b','), b"]}"].concat())
+    http.encoded([fields, b",\"records\":[", &found.records.join(&b','), b"]}"].concat())
 }
 
 /// Responds with the matches as JSON lines, one partition after the other.
-pub async fn stream(mut call: Call, name: &str) -> Result<Reply, ApiError> {
-    call.client.isolation = call.isolation()?;
-    let left = call
+pub async fn stream(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError> {
+    http.client.isolation = http.isolation()?;
+    let left = http
         .number("max_records")?
         .map_or(usize::MAX, |it| it as usize);
     let query = Query {
         topic: name.into(),
-        filter: call.parsed("filter")?,
-        format: call.format()?,
+        filter: http.parsed("filter")?,
+        format: http.format()?,
         is_for_import: true,
         order: Order::ByPartition,
         // The bytes bound a page.
         records_max: left.max(1),
     };
     let (start, end, named) = (
-        call.parsed("start")?,
-        call.parsed("end")?,
-        call.partitions()?,
+        http.parsed("start")?,
+        http.parsed("end")?,
+        http.partitions()?,
     );
-    let topic = open(&mut call, name).await?;
-    let ranges = ranges(&call.client, name, chosen(&topic, named)?, start, end).await?;
-    let permit = call.limits.open_stream()?;
-    let mut scan = Scan::new(&call, query, topic.id, ranges);
+    let topic = open(&mut http, name).await?;
+    let ranges = ranges(&http.client, name, chosen(&topic, named)?, start, end).await?;
+    let permit = http.limits.open_stream()?;
+    let mut scan = Scan::new(&http, query, topic.id, ranges);
     // The first page comes before the status, so that an early error gets its own.
     let first = scan.next_page().await?;
     let (sender, reply) = reply::stream("application/x-ndjson");
     spawn_local(async move {
-        if let Err(error) = send_pages(&call, scan, first, left, &sender).await {
+        if let Err(error) = send_pages(&http, scan, first, left, &sender).await {
             let _ = sender.send(format!("{}\n", error.to_json()).into()).await;
         }
         drop(permit);
@@ -205,7 +205,7 @@ pub async fn stream(mut call: Call, name: &str) -> Result<Reply, ApiError> {
 
 /// Sends at most `left` records. It reads only when the connection has taken the last page.
 async fn send_pages(
-    call: &Call,
+    http: &HttpRequest,
     mut scan: Scan,
     mut found: Found,
     mut left: usize,
@@ -219,13 +219,13 @@ async fn send_pages(
             lines.push(b'\n');
         }
         if !lines.is_empty() {
-            let _ = sender.send(call.limits.pool.hold(lines)?).await;
+            let _ = sender.send(http.limits.pool.hold(lines)?).await;
         }
         if left == 0 || scan.offset_count() == 0 || sender.reserve().await.is_err() {
             return Ok(());
         }
-        call.client.brokers.check_running()?;
-        call.session.identity().await?;
+        http.client.brokers.check_running()?;
+        http.session.identity().await?;
         found = scan.next_page().await?;
     }
 }

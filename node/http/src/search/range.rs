@@ -10,8 +10,8 @@ use seedlog_core::batch::{parse_header, BatchHeader};
 use seedlog_net::consumer::TopicPartition;
 use seedlog_net::records::Borrowed;
 
-use crate::call::Format;
 use crate::error::ApiError;
+use crate::http_request::Format;
 use crate::page;
 use crate::reader::read_records;
 

@@ -17,9 +17,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep_until, Instant};
 
 use super::range::{Order, Query, Range, MATCH_BYTES};
-use crate::call::{Call, Limits};
 use crate::client::{with_retries, Client};
 use crate::error::{check, ApiError};
+use crate::http_request::{HttpRequest, Limits};
 use crate::workers;
 
 /// A page starts no further step after this time.
@@ -48,10 +48,10 @@ pub struct Scan {
 }
 
 impl Scan {
-    pub fn new(call: &Call, query: Query, topic_id: Uuid, ranges: Vec<Range>) -> Scan {
+    pub fn new(http: &HttpRequest, query: Query, topic_id: Uuid, ranges: Vec<Range>) -> Scan {
         let mut scan = Scan {
-            client: call.client.clone(),
-            limits: call.limits.clone(),
+            client: http.client.clone(),
+            limits: http.limits.clone(),
             query: Arc::new(query),
             topic_id,
             ranges: BTreeMap::new(),

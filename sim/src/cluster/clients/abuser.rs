@@ -6,7 +6,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records;
 
-use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 
@@ -38,7 +38,7 @@ fn fetch(route: &Route, current_leader_epoch: i32, offset: i64) -> Request {
 }
 
 impl Script for Abuser {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         use ErrorCode::*;
         let route = cx.any_of(routes.values())?;
         let offset = cx.draw.pick(&[i64::MIN, -7, FAR_OFFSET, i64::MAX]);

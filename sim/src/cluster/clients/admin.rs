@@ -8,7 +8,7 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
-use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use super::creator::create_topic;
 use super::probes::alter_configs;
 use crate::cluster::history::{Phase, Promise, TopicChange};
@@ -135,7 +135,7 @@ fn record(change: TopicChange, cx: &mut Context) {
 }
 
 impl Script for Admin {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let phase = cx.history.phase;
         if phase != Phase::Chaos && self.is_done(phase) {
             return None;

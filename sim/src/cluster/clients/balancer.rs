@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
 
-use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use super::probes::{alter_resource, config_change};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
@@ -61,7 +61,7 @@ impl Balancer {
 }
 
 impl Script for Balancer {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if cx.history.phase != Phase::Chaos {
             return None;
         }

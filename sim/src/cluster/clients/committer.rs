@@ -6,7 +6,7 @@ use seedlog_core::api::{OffsetCommitRequest, PartitionCommit, Request, Response,
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -67,7 +67,7 @@ impl Committer {
 }
 
 impl Script for Committer {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let phase = cx.history.phase;
         let group_id = self.group.clone();
         if phase != Phase::Chaos && self.is_done(phase) {

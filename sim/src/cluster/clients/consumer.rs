@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::consumer::Isolation;
 
-use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -75,7 +75,7 @@ impl Consumer {
     }
 
     /// Repeats the fetch at a follower, which may lag but must serve only committed records and cause no false reset.
-    fn follower_request(&mut self, cx: &mut Context) -> Option<Call> {
+    fn follower_request(&mut self, cx: &mut Context) -> Option<Outgoing> {
         let follower = self.sent_on.take().filter(|_| self.phase == Phase::Chaos)?;
         cx.findings.count("sent-to-follower");
         self.least_start = 0;
@@ -163,7 +163,7 @@ impl Consumer {
 }
 
 impl Script for Consumer {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if std::mem::replace(&mut self.phase, cx.history.phase) != self.phase {
             self.positions.clear();
         }

@@ -135,11 +135,11 @@ impl Route {
 pub type Routes = BTreeMap<PartitionId, Route>;
 
 /// A broker, and the request to send to it.
-pub type Call = (NodeId, Request);
+pub type Outgoing = (NodeId, Request);
 
 /// The state of a client's last request. Requests that are pipelined behind it share this state.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LastCall {
+pub struct LastRequest {
     /// The request's number within its client, from 1.
     pub number: u64,
     pub node: NodeId,
@@ -153,7 +153,7 @@ pub struct LastCall {
     pub is_held: bool,
 }
 
-impl LastCall {
+impl LastRequest {
     pub fn begin(&mut self, node: NodeId, conn: Option<ConnId>, sent_us: u64) {
         (self.number, self.is_open, self.is_held) = (self.number + 1, true, false);
         (self.node, self.conn, self.sent_us) = (node, conn, sent_us);
@@ -179,7 +179,7 @@ impl Clone for Box<dyn Script> {
 
 /// The behaviour of one kind of client. `next_request` runs again only when no request is in flight.
 pub trait Script: Boxed + Send {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call>;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing>;
 
     /// Checks the rules that no response triggers. Runs before each step.
     fn check(&mut self, _cx: &mut Context) -> Verdict {
@@ -271,7 +271,7 @@ pub struct Context<'a> {
     pub draw: Choices,
     pub history: &'a mut History,
     pub findings: &'a mut Findings,
-    pub call: LastCall,
+    pub call: LastRequest,
     /// The API of the response that is being checked.
     pub api: &'static Api,
 }
@@ -283,7 +283,7 @@ impl Context<'_> {
         NodeId(self.any_of(sound).unwrap_or(0))
     }
 
-    pub fn find_coordinator(&mut self, group: &str) -> Call {
+    pub fn find_coordinator(&mut self, group: &str) -> Outgoing {
         let request = FindCoordinatorRequest {
             keys: vec![group.into()],
             ..Default::default()
@@ -291,7 +291,7 @@ impl Context<'_> {
         (self.any_node(), Request::FindCoordinator(request))
     }
 
-    pub fn find_transaction_coordinator(&mut self, id: &str) -> Call {
+    pub fn find_transaction_coordinator(&mut self, id: &str) -> Outgoing {
         let request = FindCoordinatorRequest {
             key_type: 1,
             keys: vec![id.into()],
@@ -300,7 +300,7 @@ impl Context<'_> {
         (self.any_node(), Request::FindCoordinator(request))
     }
 
-    pub fn producer_id_request(&mut self) -> Call {
+    pub fn producer_id_request(&mut self) -> Outgoing {
         (self.any_node(), Request::InitProducerId(Default::default()))
     }
 
@@ -313,7 +313,7 @@ impl Context<'_> {
         Clock::default().wall_ms(self.findings.now_us)
     }
 
-    pub fn fetch_metadata(&mut self) -> Call {
+    pub fn fetch_metadata(&mut self) -> Outgoing {
         let request = MetadataRequest {
             topics: None,
             ..MetadataRequest::default()

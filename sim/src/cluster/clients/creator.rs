@@ -3,7 +3,7 @@
 use seedlog_core::api::{CreateTopicsRequest, NewConfig, NewTopic, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
-use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::TopicPlan;
@@ -51,7 +51,7 @@ impl TopicPlan {
 }
 
 impl Script for Creator {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let topic = self.missing.last()?;
         Some((cx.any_node(), topic.request()))
     }

@@ -11,7 +11,7 @@ use seedlog_net::consumer::{
     self, Consumer, Member, Offsets, ReadLimits, Subscription, TopicPartition,
 };
 
-use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
 use crate::cluster::history::groups::Group;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::metadata::LEASE_US;
@@ -46,7 +46,7 @@ pub struct GroupConsumer {
     /// The time before which the consumer does not run.
     down_until_us: u64,
     /// The heartbeat that leaves the group, until it is sent.
-    farewell: Option<Call>,
+    farewell: Option<Outgoing>,
     /// The receiver of the last coordinator request, and the time at which it was sent.
     sent_to: NodeId,
     requested_us: u64,
@@ -122,7 +122,7 @@ impl GroupConsumer {
     }
 
     /// Sends a request to the coordinator, or looks for the coordinator first.
-    fn coordinator_request(&mut self, request: Request, cx: &mut Context) -> Call {
+    fn coordinator_request(&mut self, request: Request, cx: &mut Context) -> Outgoing {
         let Some(node) = self.coordinator.take() else {
             return cx.find_coordinator(&self.group);
         };
@@ -132,7 +132,7 @@ impl GroupConsumer {
     }
 
     /// Returns the next request for one assigned partition: an OffsetFetch, a commit of what was read, or a Fetch.
-    fn consume(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn consume(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let owned = self.owned();
         let route = cx.any_of(routes.values().filter(|it| owned.contains(&it.id)))?;
         self.partition = route.id;
@@ -309,7 +309,7 @@ impl GroupConsumer {
 }
 
 impl Script for GroupConsumer {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let now_us = cx.findings.now_us;
         if let Some(call) = self.farewell.take() {
             self.group(cx).revoke(self.index);

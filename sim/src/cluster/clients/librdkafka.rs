@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::{self, Record};
 
-use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
@@ -135,7 +135,7 @@ impl Librdkafka {
 }
 
 impl Script for Librdkafka {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let Some(producer) = self.id else {
             let is_chaos = cx.history.phase == Phase::Chaos;
             return is_chaos.then(|| cx.producer_id_request());

@@ -41,7 +41,7 @@ use super::history::Phase;
 use super::report::findings::{require, Verdict, Violation};
 use super::scenario::plan::Plan;
 use super::scenario::workload::COMMITTER_GROUPS;
-use context::{Call, LastCall, Routes, Script};
+use context::{LastRequest, Outgoing, Routes, Script};
 
 pub use context::{Context, Route};
 
@@ -68,7 +68,7 @@ pub struct Client {
     naps_until_us: u64,
     /// The APIs of the outstanding responses, in order.
     expected: VecDeque<&'static Api>,
-    pub call: LastCall,
+    pub call: LastRequest,
     /// The number of connections that the client has opened.
     pub connections: u64,
 }
@@ -85,7 +85,7 @@ impl Client {
             is_producing: false,
             naps_until_us: 0,
             expected: VecDeque::new(),
-            call: LastCall::default(),
+            call: LastRequest::default(),
             connections: 0,
         }
     }
@@ -101,7 +101,7 @@ impl Client {
         self.script.is_done(phase) && !is_writing
     }
 
-    pub fn next_request(&mut self, cx: &mut Context) -> Option<Call> {
+    pub fn next_request(&mut self, cx: &mut Context) -> Option<Outgoing> {
         if matches!(
             cx.history.phase,
             Phase::Healed | Phase::Idle | Phase::Resting | Phase::Expiring

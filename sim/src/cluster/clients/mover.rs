@@ -9,7 +9,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{ThrottleKeys, OFFSETS_TOPIC};
 
-use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
 use super::probes::alter_configs;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
@@ -112,7 +112,7 @@ fn throttle(topic: String, cx: &mut Context) -> Request {
 }
 
 impl Script for Mover {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if cx.history.phase != Phase::Chaos {
             self.cancels_next = false;
             return None;

@@ -9,7 +9,7 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
-use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::Violation;
 
@@ -29,7 +29,7 @@ pub struct Operator {
 }
 
 impl Script for Operator {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let plan = cx.plan;
         if cx.history.phase != Phase::Chaos {
             return None;

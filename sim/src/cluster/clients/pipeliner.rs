@@ -8,7 +8,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::workload::{PLAIN, TRIMMED};
@@ -91,7 +91,7 @@ impl Pipeliner {
 }
 
 impl Script for Pipeliner {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let is_chaos = cx.history.phase == Phase::Chaos;
         if self.window.is_empty() {
             let lasting = routes

@@ -10,7 +10,7 @@ use seedlog_core::time::Instant;
 use seedlog_net::proxy::{Action, Attempt, Outcome, Producer, Session};
 use seedlog_net::records::Record;
 
-use super::context::{Call, Context, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script};
 use super::errors::first_error;
 use crate::cluster::history::proxy::{batch_of, INVALID_TIMESTAMP};
 use crate::cluster::history::{Phase, Promise};
@@ -126,7 +126,7 @@ impl Script for ProduceCommand {
         Ok(())
     }
 
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if cx.history.phase != Phase::Chaos {
             return None;
         }

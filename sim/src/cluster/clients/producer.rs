@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
@@ -111,7 +111,7 @@ impl Producer {
 }
 
 impl Script for Producer {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if cx.history.phase == Phase::Reading {
             return None;
         }

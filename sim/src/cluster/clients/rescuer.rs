@@ -11,7 +11,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::context::{Call, Context, Route, Routes, Script};
+use super::context::{Context, Outgoing, Route, Routes, Script};
 use super::errors::first_error;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
@@ -23,7 +23,7 @@ pub struct Rescuer {
     partitions: Vec<Route>,
     route: Route,
     /// The request that follows from the last response.
-    next: Option<Call>,
+    next: Option<Outgoing>,
     /// The last epoch and the log end of each replica of `route` that has reported them.
     ends: BTreeMap<NodeId, (i32, i64)>,
     /// The partitions that had no open transaction after the faults.
@@ -52,7 +52,7 @@ impl Rescuer {
     }
 
     /// Queries the next replica's log end. Once all are known, moves the longest log to the front, or elects it.
-    fn compare_logs(&self, cx: &mut Context) -> Call {
+    fn compare_logs(&self, cx: &mut Context) -> Outgoing {
         let mut replicas = self.route.replicas.clone();
         if let Some(&node) = replicas.iter().find(|it| !self.ends.contains_key(it)) {
             let index = self.route.id.index as i32;
@@ -101,7 +101,7 @@ impl Rescuer {
 }
 
 impl Script for Rescuer {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if let Some(call) = self.next.take() {
             return Some(call);
         }

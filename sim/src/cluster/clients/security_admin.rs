@@ -6,7 +6,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::ScramHash;
 
-use super::context::{Call, Context, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script};
 use super::probes::{new_topic, set_configs};
 use crate::choices::Choices;
 use crate::cluster::history::tenancy::*;
@@ -254,7 +254,7 @@ impl SecurityAdmin {
 }
 
 impl Script for SecurityAdmin {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if self.unacknowledged.is_none() {
             let step = self.set_up(cx);
             cx.history.tenancy.is_set_up = step.is_none();

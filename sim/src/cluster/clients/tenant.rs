@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::consumer::topic_ref;
 
-use super::context::{Call, Context, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script};
 use super::probes::{fetch, probe, produce};
 use super::sasl::{makes_mistake, Sasl};
 use crate::cluster::history::tenancy::*;
@@ -175,7 +175,7 @@ impl Tenant {
 }
 
 impl Script for Tenant {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let phase = cx.history.phase;
         if !matches!(phase, Phase::Chaos | Phase::Minority) && self.is_done(phase) {
             return None;

@@ -3,7 +3,7 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use super::probes::alter_resource;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
@@ -18,7 +18,7 @@ const VALUES: [(&str, [&str; 3]); 2] = [
 pub struct Timeouts;
 
 impl Script for Timeouts {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if cx.history.phase != Phase::Chaos {
             return None;
         }

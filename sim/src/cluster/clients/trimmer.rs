@@ -4,7 +4,7 @@ use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use super::context::{unexpected_response, usual_timeout_us, Call, Context, Routes, Script};
+use super::context::{unexpected_response, usual_timeout_us, Context, Outgoing, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
@@ -18,7 +18,7 @@ pub struct Trimmer {
 }
 
 impl Script for Trimmer {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let is_chaos = cx.history.phase == Phase::Chaos;
         let route = cx.any_of(routes.values().filter(|it| is_chaos && it.name == TRIMMED))?;
         let log = cx.history.log(route.id);

@@ -9,7 +9,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records;
 
-use super::context::{Call, Context, Route, Routes, Script};
+use super::context::{Context, Outgoing, Route, Routes, Script};
 use super::creator::create_topic;
 use super::errors::first_error;
 use crate::cluster::history::transactions::delivered;
@@ -65,7 +65,7 @@ fn create(cx: &Context) -> Request {
 }
 
 impl Unclean {
-    fn write(&mut self, cx: &mut Context) -> Call {
+    fn write(&mut self, cx: &mut Context) -> Outgoing {
         let is_transactional = cx.plan.has_transactions();
         let transactional_id = ID.to_string();
         match (self.coordinator, self.producer) {
@@ -162,7 +162,7 @@ impl Unclean {
 }
 
 impl Script for Unclean {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let phase = cx.history.phase;
         if !self.is_created {
             return Some((cx.any_node(), create(cx)));

@@ -5,7 +5,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{FEATURE, LEVEL};
 
-use super::context::{Call, Context, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script};
 use super::errors::first_error;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::Violation;
@@ -40,7 +40,7 @@ fn lowest_level(cx: &Context) -> u64 {
 }
 
 impl Script for Upgrader {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if cx.history.phase != Phase::Chaos {
             return None;
         }

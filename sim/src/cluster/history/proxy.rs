@@ -65,7 +65,7 @@ enum Awaited {
 
 /// A request that a connection is to send.
 #[derive(Clone, Debug)]
-pub struct ProxyCall {
+pub struct ProxyRequest {
     pub number: u64,
     pub request: Request,
     /// The partition and its leader, for a Produce.
@@ -166,7 +166,7 @@ impl Proxy {
     }
 
     /// Returns the next request for a free connection. A Produce is abandoned at `until_us` at the latest.
-    pub fn begin_call(&mut self, now_us: u64, until_us: u64) -> Option<ProxyCall> {
+    pub fn begin_call(&mut self, now_us: u64, until_us: u64) -> Option<ProxyRequest> {
         let (awaited, request, route) = loop {
             let (queued_us, action) = self.queued.pop_front()?;
             let Action::Send {
@@ -194,7 +194,7 @@ impl Proxy {
         };
         self.calls += 1;
         self.awaited.insert(self.calls, awaited);
-        Some(ProxyCall {
+        Some(ProxyRequest {
             number: self.calls,
             request,
             route,

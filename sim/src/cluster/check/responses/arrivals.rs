@@ -28,7 +28,7 @@ pub struct Responses {
     pub open: BTreeMap<(ConnId, CallId), Arrival>,
     /// The highest offset that a DeleteRecords has requested, by topic name and partition index.
     pub deletions: BTreeMap<(String, u32), i64>,
-    pub sessions: BTreeMap<(ShardAddress, i32), Session>,
+    pub sessions: BTreeMap<(ShardAddress, i32), FetchSession>,
 }
 
 /// Returns the partitions of a request or a response, each with its topic.
@@ -61,7 +61,7 @@ impl Responses {
 }
 
 /// The partitions of a fetch session, in the order in which they must be served.
-pub type Session = Vec<SessionRow>;
+pub type FetchSession = Vec<SessionRow>;
 
 #[derive(Clone, Debug)]
 pub struct SessionRow {

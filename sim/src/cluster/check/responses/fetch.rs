@@ -4,14 +4,14 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records;
 
-use super::arrivals::{rows, Arrival, Session, SessionRow};
+use super::arrivals::{rows, Arrival, FetchSession, SessionRow};
 use super::served::Served;
 use crate::cluster::check::contents::Source;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 use crate::cluster::world::World;
 
-fn update(session: &mut Session, request: &FetchRequest) {
+fn update(session: &mut FetchSession, request: &FetchRequest) {
     for (topic, requested) in rows(&request.topics) {
         match session.iter_mut().find(|it| it.is(topic, requested.index)) {
             Some(row) => row.requested = *requested,
@@ -44,7 +44,7 @@ impl World {
         let sessions = &mut self.responses.sessions;
         let session = match request.session_epoch {
             1.. => sessions.remove(&(arrival.place, request.session_id)),
-            _ => Some(Session::new()),
+            _ => Some(FetchSession::new()),
         };
         // A throttled response is empty.
         let Some(mut session) =

@@ -18,7 +18,7 @@ const SKEW_MS: i64 = 30_000;
 const CLOCK_JUMP_MAX_MS: i64 = 10 * 86_400_000;
 
 #[derive(Clone, Debug)]
-struct Session {
+struct LoginSession {
     user: String,
     ends_at: Instant,
     /// The metadata offsets during the login, if the login used a password.
@@ -30,7 +30,7 @@ pub struct Logins {
     opened_at: Instant,
     /// The shard's metadata offset when the last login began.
     began_offset: i64,
-    session: Option<Session>,
+    session: Option<LoginSession>,
     has_failed: bool,
 }
 
@@ -108,7 +108,7 @@ impl Logins {
         };
         require!(exchange.audits.contains(&event), "audit-log", "{exchange}");
         findings.count(["logged-in", "login-renewed"][usize::from(self.has_session())]);
-        self.session = Some(Session {
+        self.session = Some(LoginSession {
             user: login.user.clone(),
             ends_at: now.mono.plus_millis(lifetime_ms as u64),
             password_offsets: (!is_token).then_some(offsets),
@@ -175,7 +175,7 @@ impl Logins {
     }
 }
 
-impl Session {
+impl LoginSession {
     fn lacks_user(&self, model: &Model, offsets: &Offsets) -> bool {
         let mut policies = model.during(offsets);
         policies.any(|it| !it.users.contains_key(&self.user))

@@ -7,7 +7,7 @@ use seedlog_core::ids::NodeId;
 
 use super::membership::{GroupProtocol, MemberConfig, MemberState, Membership};
 use super::{commit, fetch_offsets, FEEDS};
-use crate::cluster::clients::context::{Call, Context, Routes, Script};
+use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::PATIENT_US;
 use crate::cluster::history::drills::{Action, Members, Standing, MEMBER_GROUPS, SLOTS};
@@ -336,7 +336,7 @@ impl GroupMember {
 }
 
 impl Script for GroupMember {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if cx.history.drills.are_over
             || cx.findings.now_us < self.wakes_us
             || !cx.history.metadata.topics.contains_key(FEEDS[1])

@@ -10,7 +10,7 @@ use seedlog_net::consumer::topic_ref;
 
 use super::{commit, fetch_offsets, FEEDS};
 use crate::choices::Choices;
-use crate::cluster::clients::context::{Call, Context, Routes, Script};
+use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::drills::{Action, Drill, MEMBER_GROUPS, SLOTS};
 use crate::cluster::history::Phase;
@@ -88,7 +88,7 @@ fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, 
 }
 
 impl GroupOperator {
-    fn change_groups(&mut self, cx: &mut Context) -> Option<Call> {
+    fn change_groups(&mut self, cx: &mut Context) -> Option<Outgoing> {
         let group = cx
             .draw
             .pick(&[MEMBER_GROUPS[0], MEMBER_GROUPS[1], OWN_GROUP, OWN_GROUP]);
@@ -228,7 +228,7 @@ impl Script for GroupOperator {
         Ok(())
     }
 
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let missing = [FEEDS[0], FEEDS[1], OWN_TOPIC]
             .into_iter()
             .find(|it| !cx.history.metadata.topics.contains_key(*it));

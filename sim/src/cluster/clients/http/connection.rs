@@ -5,8 +5,8 @@ use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes, Script};
-use crate::cluster::history::proxy::{batch_of, ProxyCall, INVALID_TIMESTAMP};
+use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes, Script};
+use crate::cluster::history::proxy::{batch_of, ProxyRequest, INVALID_TIMESTAMP};
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::findings::{Verdict, Violation};
 
@@ -20,7 +20,7 @@ const PATIENCE_US: u64 = 200_000;
 
 #[derive(Clone, Default)]
 pub struct ProxyConnection {
-    call: Option<ProxyCall>,
+    call: Option<ProxyRequest>,
     /// Whether the request is held back until `wakes_us`.
     is_delayed: bool,
     wakes_us: u64,
@@ -57,7 +57,7 @@ impl ProxyConnection {
 
 /// Checks that the leader has accepted the batch of this request, or has a valid reason to refuse it.
 fn judge_response(
-    call: &ProxyCall,
+    call: &ProxyRequest,
     id: PartitionId,
     response: &PartitionProduced,
     cx: &mut Context,
@@ -89,7 +89,7 @@ fn judge_response(
 }
 
 impl Script for ProxyConnection {
-    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if !std::mem::take(&mut self.is_delayed) {
             self.begin_call(cx);
         } else if cx.history.phase != Phase::Chaos {

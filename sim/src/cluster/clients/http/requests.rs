@@ -6,7 +6,7 @@ use seedlog_core::api::Response;
 use seedlog_core::ids::PartitionId;
 
 use super::sequenced::Sequenced;
-use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes, Script};
+use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use crate::cluster::history::proxy::{HttpRequest, INVALID_TIMESTAMP};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
@@ -135,7 +135,7 @@ impl Requests {
 }
 
 impl Script for Requests {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let now_us = cx.findings.now_us;
         let phase = cx.history.phase;
         if self.is_served {

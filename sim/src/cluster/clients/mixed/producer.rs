@@ -10,7 +10,7 @@ use seedlog_net::records::Record;
 
 use super::batches::MixedBatch;
 use super::{by_topic, is_lasting, some_led_by};
-use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
+use crate::cluster::clients::context::{Context, Outgoing, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -146,7 +146,7 @@ impl MixedProducer {
 }
 
 impl Script for MixedProducer {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         self.is_silent = false;
         let leader = match self.again.first().map(|it| it.route.id) {
             Some(id) => {

@@ -8,7 +8,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_net::consumer::topic_ref;
 
 use super::{by_topic, is_lasting, some_led_by};
-use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
+use crate::cluster::clients::context::{Context, Outgoing, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::PATIENT_US;
 use crate::cluster::history::{batches_of, Phase};
@@ -129,7 +129,7 @@ impl MixedReader {
 }
 
 impl Script for MixedReader {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let route = cx.any_of(routes.values());
         let leader = route.filter(|_| cx.has_mixed_load())?.leader;
         self.open.clear();

@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{ConnId, NodeId, PartitionId};
 
 use super::{by_topic, is_lasting};
-use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes, Script};
+use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes, Script};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 
@@ -23,7 +23,7 @@ pub struct SessionReader {
 }
 
 impl Script for SessionReader {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let toggled = cx
             .any_of(routes.values().filter(|it| is_lasting(it)))
             .filter(|_| cx.has_mixed_load())?;

@@ -7,7 +7,7 @@ use seedlog_net::records;
 use seedlog_net::records::Record;
 
 use crate::choices::Choices;
-use crate::cluster::clients::context::{Call, Context, Routes, Script};
+use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::findings::{require, Violation};
@@ -64,7 +64,7 @@ impl TableClient {
 }
 
 impl Script for TableClient {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         // The compacted topic stays idle after the faults, so that no write helps its replicas to drop tombstones.
         let is_due =
             cx.history.phase == Phase::Chaos || (self.topic != TABLE && cx.has_mixed_load());

@@ -4,7 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::message;
 
-use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
+use crate::cluster::clients::context::{Context, Outgoing, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::probes::set_configs;
 use crate::cluster::history::Phase;
@@ -99,7 +99,7 @@ impl QueueOperator {
 }
 
 impl Script for QueueOperator {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if let Some(group) = QUEUE_GROUPS.get(self.configured) {
             return Some((cx.any_node(), self.configure(group)));
         }

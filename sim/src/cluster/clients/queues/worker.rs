@@ -10,7 +10,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::message;
 
 use crate::cluster::clients::context::{
-    unexpected_response, usual_timeout_us, Call, Context, Routes, Script,
+    unexpected_response, usual_timeout_us, Context, Outgoing, Routes, Script,
 };
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::queues::{Held, Member};
@@ -51,7 +51,7 @@ pub struct Worker {
     stalls_until_us: u64,
     reconnects: bool,
     wait_ms: i32,
-    last_acknowledge: Option<Call>,
+    last_acknowledge: Option<Outgoing>,
 }
 
 impl Worker {
@@ -92,7 +92,7 @@ impl Worker {
         (member.starts, member.held) = (member.starts + 1, BTreeMap::new());
     }
 
-    fn heartbeat(&mut self, leaves: bool, cx: &mut Context) -> Call {
+    fn heartbeat(&mut self, leaves: bool, cx: &mut Context) -> Outgoing {
         let Some(coordinator) = self.coordinator else {
             return cx.find_coordinator(self.group);
         };
@@ -152,7 +152,7 @@ impl Worker {
         all
     }
 
-    fn acknowledge(&mut self, node: NodeId, cx: &mut Context) -> Call {
+    fn acknowledge(&mut self, node: NodeId, cx: &mut Context) -> Outgoing {
         let closes = self.misbehaves(cx, 25);
         let request = message!(ShareAcknowledgeRequest {
             group_id: Some(self.group.into()),
@@ -169,7 +169,7 @@ impl Worker {
             .clone()
     }
 
-    fn fetch(&mut self, node: NodeId, routes: &Routes, cx: &mut Context) -> Call {
+    fn fetch(&mut self, node: NodeId, routes: &Routes, cx: &mut Context) -> Outgoing {
         let has_session = !self.sessions.insert(node);
         let mut partitions = if has_session {
             self.outcomes(node, false, cx)
@@ -203,7 +203,7 @@ impl Worker {
         (node, Request::ShareFetch(request))
     }
 
-    fn work(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn work(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if self.misbehaves(cx, 40) {
             self.stalls_until_us = cx.findings.now_us + cx.draw.below(2_000 * self.plan.lock_ms);
         } else if self.misbehaves(cx, 60) {
@@ -300,7 +300,7 @@ impl Worker {
 }
 
 impl Script for Worker {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let (now_us, is_chaos) = (cx.findings.now_us, cx.history.phase == Phase::Chaos);
         if !cx.history.queues.is_set_up || (is_chaos && now_us < self.stalls_until_us) {
             return None;

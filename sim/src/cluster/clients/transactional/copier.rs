@@ -11,7 +11,9 @@ use super::dialect::Dialect;
 use super::producer::Producer;
 use super::reader::{Fetching, READ_COMMITTED};
 use super::steps::{any_ending, is_copy, Batch, Offset, Step};
-use crate::cluster::clients::context::{usual_timeout_us, Call, Context, Route, Routes, Script};
+use crate::cluster::clients::context::{
+    usual_timeout_us, Context, Outgoing, Route, Routes, Script,
+};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::groups::membership::{
     GroupProtocol, MemberConfig, Membership, OF_MEMBERSHIP,
@@ -113,7 +115,7 @@ impl Copier {
         }
     }
 
-    fn consume(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn consume(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let Some(coordinator) = self.coordinator else {
             return Some(cx.find_coordinator(self.member.config.group));
         };
@@ -198,7 +200,7 @@ impl Copier {
 }
 
 impl Script for Copier {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let phase = cx.history.phase;
         self.may_pause = false;
         if !cx.runs_transactions() || (phase != Phase::Chaos && self.is_served(phase)) {

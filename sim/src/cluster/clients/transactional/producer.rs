@@ -10,9 +10,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
 use super::dialect::Dialect;
-use super::session::{Circumstances, Reaction, Responder, Session};
+use super::session::{Circumstances, ProducerSession, Reaction, Responder};
 use super::steps::{Offset, Step};
-use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes};
+use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::outcomes::{Witness, Written};
 use crate::cluster::history::{Phase, Promise};
@@ -52,7 +52,7 @@ pub struct Producer {
     timeout_ms: u64,
     /// The number of the producer's process, or 0 before its first InitProducerId.
     process: u64,
-    session: Option<Session>,
+    session: Option<ProducerSession>,
     needs_epoch: bool,
     coordinator: Option<NodeId>,
     group_coordinator: Option<NodeId>,
@@ -92,7 +92,7 @@ impl Producer {
         self.in_flight.is_some()
     }
 
-    pub fn session(&self) -> Option<&Session> {
+    pub fn session(&self) -> Option<&ProducerSession> {
         self.session.as_ref()
     }
 
@@ -132,7 +132,7 @@ impl Producer {
     }
 
     /// Returns the next request, unless the producer stalls or has nothing left to do.
-    pub fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    pub fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         self.take_silent_steps(cx);
         if self.is_ready() || self.is_stalled(cx) {
             return None;
@@ -176,7 +176,7 @@ impl Producer {
 
     fn finish(&mut self) {
         self.has_committed = self.open.take().map(|it| it.outcome == Some(true));
-        let is_due = |it: &Session| it.begun_since_hold >= CARELESS_FOR;
+        let is_due = |it: &ProducerSession| it.begun_since_hold >= CARELESS_FOR;
         self.needs_epoch |= self.session.as_ref().is_some_and(is_due);
         // Flink makes a new producer for each checkpoint.
         if self.dialect == Dialect::Mixed {
@@ -196,12 +196,12 @@ impl Producer {
         }
     }
 
-    fn find_coordinator(&mut self, cx: &mut Context) -> Call {
+    fn find_coordinator(&mut self, cx: &mut Context) -> Outgoing {
         self.in_flight = Some(InFlight::Coordinator);
         cx.find_transaction_coordinator(&self.id)
     }
 
-    fn init(&mut self, cx: &mut Context) -> Call {
+    fn init(&mut self, cx: &mut Context) -> Outgoing {
         let Some(node) = self.coordinator else {
             return self.find_coordinator(cx);
         };
@@ -225,7 +225,7 @@ impl Producer {
         (node, Request::InitProducerId(request))
     }
 
-    fn step(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn step(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let open = self.open.as_mut()?;
         let session = self.session.as_mut()?;
         let step = open.steps.front_mut()?;
@@ -393,10 +393,10 @@ impl Producer {
         }
         self.needs_epoch = false;
         cx.history.outcomes.timed_out.remove(&self.id);
-        self.session = Some(Session {
+        self.session = Some(ProducerSession {
             pair,
             init,
-            ..Session::default()
+            ..ProducerSession::default()
         });
         Ok(())
     }

@@ -9,7 +9,9 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::consumer::Isolation;
 use seedlog_net::records::Record;
 
-use crate::cluster::clients::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use crate::cluster::clients::context::{
+    unexpected_response, Context, Outgoing, Route, Routes, Script,
+};
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{require, Violation};
@@ -40,7 +42,7 @@ impl Fetching {
         }
     }
 
-    pub fn call(&mut self, node: NodeId, cx: &mut Context) -> Call {
+    pub fn call(&mut self, node: NodeId, cx: &mut Context) -> Outgoing {
         let id = self.route.id;
         let is_current = node == self.route.leader && cx.must_be_current(id, node);
         let log = cx.history.log(id);
@@ -171,7 +173,7 @@ impl Reader {
         }
     }
 
-    fn read_any(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn read_any(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let route = cx.any_of(routes.values())?;
         let is_lasting = cx.plan.workload.topic_names().contains(&&route.name[..]);
         let log = cx.history.log(route.id);
@@ -193,7 +195,7 @@ impl Reader {
         Some(self.fetching.call(any.unwrap_or(route.leader), cx))
     }
 
-    fn read_all(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn read_all(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let route = routes.values().find(|it| !self.finished.contains(&it.id));
         self.has_read_all = route.is_none();
         let route = route?;
@@ -204,7 +206,7 @@ impl Reader {
 }
 
 impl Script for Reader {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if std::mem::replace(&mut self.phase, cx.history.phase) != self.phase {
             self.positions.clear();
         }

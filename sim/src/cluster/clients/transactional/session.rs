@@ -15,7 +15,7 @@ use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::Violation;
 
 #[derive(Clone, Debug, Default)]
-pub struct Session {
+pub struct ProducerSession {
     /// The producer id and the epoch.
     pub pair: (i64, i16),
     /// The number of the session's InitProducerId among those of its id, or `None` if another was in flight with it.
@@ -56,7 +56,7 @@ pub struct Circumstances<'a> {
     pub id: &'a str,
     pub dialect: Dialect,
     /// The current session. A new producer has none.
-    pub session: Option<&'a Session>,
+    pub session: Option<&'a ProducerSession>,
     /// Whether a held EndTxn may have ended the open transaction.
     pub is_exposed: bool,
 }

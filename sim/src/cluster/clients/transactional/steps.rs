@@ -4,7 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::batch::into_transactional;
 use seedlog_net::records::{self, Record};
 
-use super::session::Session;
+use super::session::ProducerSession;
 use crate::cluster::clients::context::{Context, Route};
 use crate::cluster::history::outcomes::{Input, Written};
 use crate::cluster::history::{written, Promise, MARKER_KEYS};
@@ -71,7 +71,7 @@ impl Batch {
         }
     }
 
-    fn fill(&mut self, transaction: usize, session: &mut Session, cx: &mut Context) {
+    fn fill(&mut self, transaction: usize, session: &mut ProducerSession, cx: &mut Context) {
         let next = session.sequences.entry(self.route.id).or_default();
         self.sequence = *next;
         *next += self.inputs.len() as i32;
@@ -102,7 +102,12 @@ impl Batch {
     }
 
     /// Records that a leader has acknowledged the batch at offset `base`.
-    pub fn acknowledge(self, base: i64, session: &mut Session, cx: &mut Context) -> Verdict {
+    pub fn acknowledge(
+        self,
+        base: i64,
+        session: &mut ProducerSession,
+        cx: &mut Context,
+    ) -> Verdict {
         let id = self.route.id;
         let history = &mut *cx.history;
         let end = base + self.records.len() as i64;
@@ -204,7 +209,7 @@ impl Step {
         &mut self,
         id: &str,
         number: usize,
-        session: &mut Session,
+        session: &mut ProducerSession,
         cx: &mut Context,
     ) -> Vec<Request> {
         let transactional_id = id.to_string();

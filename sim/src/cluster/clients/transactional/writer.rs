@@ -5,7 +5,7 @@ use seedlog_core::api::{Request, Response};
 use super::dialect::Dialect;
 use super::producer::Producer;
 use super::steps::{any_ending, Batch, Offset, Step};
-use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
+use crate::cluster::clients::context::{Context, Outgoing, Route, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{TransactionsPlan, TRANSACTION_GROUPS};
@@ -111,7 +111,7 @@ impl Writer {
 }
 
 impl Script for Writer {
-    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let phase = cx.history.phase;
         // One commit is enough for each phase after the faults.
         if !cx.runs_transactions() || (phase != Phase::Chaos && self.committed_in == phase) {

@@ -1,19 +1,19 @@
-//! Takes the requests of gateways, applies acknowledgements, and responds once the changes of a call are stored.
+//! Takes the requests of gateways, applies acknowledgements, and responds once the changes of a request are stored.
 
 use std::sync::Arc;
 
-use super::call::{acknowledge_response, Call, Fetch, Part, Phase};
-use super::hosted::{CallId, QueueKey, Waiter};
+use super::hosted::{PendingId, QueueKey, Waiter};
+use super::pending::{acknowledge_response, Fetch, Part, PendingRequest, Phase};
 use super::Queues;
 use crate::api::AcknowledgeType;
-use crate::contract::{Acknowledgements, Holder, QueueRequest, ShardResponse};
+use crate::contract::{Acknowledgements, QueueRequest, ShardResponse, Worker};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId};
 use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// How long a call waits for its reads, and then for its saves. The outcome of its acknowledgements is unknown after that.
-const CALL_TIMEOUT_MS: u64 = 5_000;
+/// How long a request waits for its reads, and then for its saves. The outcome of its acknowledgements is unknown after that.
+const REQUEST_TIMEOUT_MS: u64 = 5_000;
 
 impl Queues {
     /// Takes a gateway's request.
@@ -22,28 +22,28 @@ impl Queues {
         turn: &mut Turn,
         storage: &Storage,
         caller: Caller,
-        holder: Arc<Holder>,
+        worker: Arc<Worker>,
         request: QueueRequest,
     ) {
         self.begin(turn);
         match request {
             QueueRequest::CloseConnection if !planted!(turn, CloseFreesOtherConnection) => {
-                self.release(turn, &holder, |it| *it == *holder)
+                self.release(turn, &worker, |it| *it == *worker)
             }
             QueueRequest::CloseConnection | QueueRequest::CloseSession => {
-                self.release(turn, &holder, |it| it.member == holder.member)
+                self.release(turn, &worker, |it| it.member == worker.member)
             }
             QueueRequest::Fetch(request) => {
                 self.cancel(turn, caller);
-                let call = self.open_call(caller, holder, Some(Fetch::new(request)));
-                self.fetches.insert(caller, call);
-                self.runnable.push_back(call);
+                let pending = self.open_request(caller, worker, Some(Fetch::new(request)));
+                self.fetches.insert(caller, pending);
+                self.runnable.push_back(pending);
             }
             QueueRequest::Acknowledge(parts) => {
-                let call = self.open_call(caller, holder.clone(), None);
+                let pending = self.open_request(caller, worker.clone(), None);
                 for (id, all) in parts {
-                    let key = QueueKey::new(id, &holder.group);
-                    let outcome = self.acknowledge(turn, storage, &key, &holder, all);
+                    let key = QueueKey::new(id, &worker.group);
+                    let outcome = self.acknowledge(turn, storage, &key, &worker, all);
                     let part = Part {
                         id,
                         is_unsaved: outcome == Ok(true)
@@ -51,33 +51,38 @@ impl Queues {
                         error: outcome.err().unwrap_or_default(),
                         ..Part::default()
                     };
-                    self.add_part(call, key, part);
+                    self.add_part(pending, key, part);
                 }
-                self.respond_if_saved(turn, call);
+                self.respond_if_saved(turn, pending);
             }
         }
     }
 
-    fn open_call(&mut self, caller: Caller, holder: Arc<Holder>, fetch: Option<Fetch>) -> CallId {
+    fn open_request(
+        &mut self,
+        caller: Caller,
+        worker: Arc<Worker>,
+        fetch: Option<Fetch>,
+    ) -> PendingId {
         let id = self.next_number();
-        let call = Call {
+        let pending = PendingRequest {
             caller,
-            holder,
+            worker,
             deadline: None,
             parts: Vec::new(),
             unsaved: 0,
             fetch,
         };
-        self.calls.insert(id, call);
+        self.pending.insert(id, pending);
         self.restart_timeout(id);
         id
     }
 
-    pub(super) fn restart_timeout(&mut self, id: CallId) {
-        if let Some(call) = self.calls.get_mut(&id) {
-            let at = Some(self.clock.time().plus_millis(CALL_TIMEOUT_MS));
-            self.call_deadlines
-                .shift(std::mem::replace(&mut call.deadline, at), at, id);
+    pub(super) fn restart_timeout(&mut self, id: PendingId) {
+        if let Some(pending) = self.pending.get_mut(&id) {
+            let at = Some(self.clock.time().plus_millis(REQUEST_TIMEOUT_MS));
+            self.request_deadlines
+                .shift(std::mem::replace(&mut pending.deadline, at), at, id);
         }
     }
 
@@ -87,7 +92,7 @@ impl Queues {
         turn: &mut Turn,
         storage: &Storage,
         key: &QueueKey,
-        holder: &Holder,
+        worker: &Worker,
         all: Acknowledgements,
     ) -> Result<bool, ErrorCode> {
         let replica = self.leading(turn, storage, key)?;
@@ -100,7 +105,7 @@ impl Queues {
         );
         queue.acknowledge(
             &all,
-            &holder.member,
+            &worker.member,
             renewed_until,
             config,
             &mut self.report,
@@ -116,12 +121,12 @@ impl Queues {
         Ok(queue.changes() > before)
     }
 
-    /// Releases the locks of a holder's group that `is_gone` names.
-    fn release(&mut self, turn: &Turn, holder: &Holder, is_gone: impl Fn(&Holder) -> bool) {
+    /// Releases the locks of a worker's group that `is_gone` names.
+    fn release(&mut self, turn: &Turn, worker: &Worker, is_gone: impl Fn(&Worker) -> bool) {
         let from = self
             .by_group
-            .range((holder.group.clone(), PartitionId::default())..);
-        for (group, id) in from.take_while(|it| it.0 == holder.group) {
+            .range((worker.group.clone(), PartitionId::default())..);
+        for (group, id) in from.take_while(|it| it.0 == worker.group) {
             let key = QueueKey::new(*id, group);
             let Some(hosted) = self.all.get_mut(&key) else {
                 continue;
@@ -134,63 +139,68 @@ impl Queues {
         }
     }
 
-    /// Adds a part to a call. An unsaved one waits until the queue's changes so far are stored.
-    pub(super) fn add_part(&mut self, id: CallId, key: QueueKey, mut part: Part) {
-        let Some(call) = self.calls.get_mut(&id) else {
+    /// Adds a part to a request. An unsaved one waits until the queue's changes so far are stored.
+    pub(super) fn add_part(&mut self, id: PendingId, key: QueueKey, mut part: Part) {
+        let Some(pending) = self.pending.get_mut(&id) else {
             return;
         };
         if let Some(hosted) = self.all.get_mut(&key) {
             part.generation = hosted.generation;
             part.is_unsaved &= hosted.is_dirty();
             if let Some(queue) = hosted.queue().filter(|_| part.is_unsaved) {
-                let (changes, part) = (queue.changes(), call.parts.len());
+                let (changes, part) = (queue.changes(), pending.parts.len());
                 hosted.waiters.push_back(Waiter {
                     changes,
-                    call: id,
+                    pending: id,
                     part,
                 });
-                call.unsaved += 1;
+                pending.unsaved += 1;
             }
             self.touched.insert(key);
         }
-        call.parts.push(part);
+        pending.parts.push(part);
     }
 
     /// Ends the wait of a part: its changes are stored, or else `error` says that they may be lost.
     pub(super) fn part_ended(&mut self, turn: &mut Turn, waiter: Waiter, error: ErrorCode) {
-        let Some(call) = self.calls.get_mut(&waiter.call).filter(|it| it.unsaved > 0) else {
+        let Some(pending) = self
+            .pending
+            .get_mut(&waiter.pending)
+            .filter(|it| it.unsaved > 0)
+        else {
             return;
         };
-        let part = &mut call.parts[waiter.part];
+        let part = &mut pending.parts[waiter.part];
         part.is_unsaved = false;
         // A fetch is merely empty then: Java throws on most errors of a partition.
-        if call.fetch.is_none() {
+        if pending.fetch.is_none() {
             part.error = error;
         }
-        call.unsaved -= 1;
-        self.respond_if_saved(turn, waiter.call);
+        pending.unsaved -= 1;
+        self.respond_if_saved(turn, waiter.pending);
     }
 
-    pub(super) fn respond_if_saved(&mut self, turn: &mut Turn, id: CallId) {
-        let is_ready = |it: &Call| {
+    pub(super) fn respond_if_saved(&mut self, turn: &mut Turn, id: PendingId) {
+        let is_ready = |it: &PendingRequest| {
             it.unsaved == 0 && it.fetch.as_ref().is_none_or(|it| it.phase == Phase::Saving)
         };
-        if self.calls.get(&id).is_some_and(is_ready) {
+        if self.pending.get(&id).is_some_and(is_ready) {
             self.respond(turn, id);
         }
     }
 
     /// Responds with the parts that are stored by now.
-    pub(super) fn respond(&mut self, turn: &mut Turn, id: CallId) {
-        let Some(mut call) = self.calls.remove(&id) else {
+    pub(super) fn respond(&mut self, turn: &mut Turn, id: PendingId) {
+        let Some(mut pending) = self.pending.remove(&id) else {
             return;
         };
-        self.call_deadlines.shift(call.deadline.take(), None, id);
-        match call.fetch {
-            Some(_) => self.respond_to_fetch(turn, id, call),
+        self.request_deadlines
+            .shift(pending.deadline.take(), None, id);
+        match pending.fetch {
+            Some(_) => self.respond_to_fetch(turn, id, pending),
             None => turn.respond(
-                call.caller,
-                ShardResponse::Admin(acknowledge_response(call.parts)),
+                pending.caller,
+                ShardResponse::Admin(acknowledge_response(pending.parts)),
             ),
         }
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::session::Session;
+use super::session::FetchSession;
 use crate::api::*;
 use crate::dense::DenseMap;
 use crate::error_code::ErrorCode;
@@ -25,12 +25,12 @@ struct Entry {
     /// The epoch that the next fetch must carry.
     epoch: i32,
     used_at: Instant,
-    session: Box<Session>,
+    session: Box<FetchSession>,
 }
 
 /// The sessions of one shard's connections.
 #[derive(Clone, Debug, Default)]
-pub struct Sessions {
+pub struct SessionCache {
     of: DenseMap<ConnId, Entry>,
     /// The sessions without a fetch in flight. Only those can be evicted.
     by_use: BTreeSet<(Instant, ConnId)>,
@@ -48,7 +48,7 @@ pub enum InSession {
     Incremental,
 }
 
-impl Sessions {
+impl SessionCache {
     /// Ends the connection's session, if it has one.
     pub fn close(&mut self, turn: &mut Turn, conn: ConnId) {
         if let Some(mut entry) = self.take(conn) {
@@ -64,7 +64,7 @@ impl Sessions {
     }
 
     /// The session of a fetch that is in flight.
-    pub fn get(&mut self, conn: ConnId, how: InSession) -> Option<&mut Session> {
+    pub fn get(&mut self, conn: ConnId, how: InSession) -> Option<&mut FetchSession> {
         let entry = self.of.get_mut(&conn).filter(|_| how != InSession::No)?;
         Some(&mut entry.session)
     }
@@ -119,7 +119,7 @@ impl Sessions {
                     id: self.last_id,
                     epoch: 0,
                     used_at: turn.now.mono,
-                    session: Box::new(Session::new(conn, request.by_id)),
+                    session: Box::new(FetchSession::new(conn, request.by_id)),
                 }))
             }
             (_, None) => Err(ErrorCode::FetchSessionIdNotFound),

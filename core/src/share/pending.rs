@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::batches::Delivery;
-use super::hosted::{CallId, NO_MEMORY};
+use super::hosted::{PendingId, NO_MEMORY};
 use super::queue::Budget;
 use crate::api::*;
-use crate::contract::{DeadLetter, Holder, Internal, QueueFetch, ShardMessage};
+use crate::contract::{DeadLetter, Internal, QueueFetch, ShardMessage, Worker};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId};
 use crate::time::Instant;
@@ -66,10 +66,10 @@ impl Fetch {
 }
 
 #[derive(Clone, Debug)]
-pub struct Call {
+pub struct PendingRequest {
     pub caller: Caller,
-    pub holder: Arc<Holder>,
-    /// When the call responds, whatever it waits for.
+    pub worker: Arc<Worker>,
+    /// When the request responds, whatever it waits for.
     pub deadline: Option<Instant>,
     pub parts: Vec<Part>,
     /// The number of parts that wait for a save.
@@ -78,16 +78,16 @@ pub struct Call {
     pub fetch: Option<Fetch>,
 }
 
-/// Returns the holder and the progress of this call, if it is a fetch that has not ended.
+/// Returns the worker and the progress of this request, if it is a fetch that has not ended.
 pub fn fetch_of(
-    calls: &mut BTreeMap<CallId, Call>,
-    id: CallId,
-) -> Option<(&Arc<Holder>, &mut Fetch)> {
-    let call = calls.get_mut(&id)?;
-    Some((&call.holder, call.fetch.as_mut()?))
+    pending: &mut BTreeMap<PendingId, PendingRequest>,
+    id: PendingId,
+) -> Option<(&Arc<Worker>, &mut Fetch)> {
+    let pending = pending.get_mut(&id)?;
+    Some((&pending.worker, pending.fetch.as_mut()?))
 }
 
-impl Call {
+impl PendingRequest {
     /// Tells the gateway how much a fetch holds while it waits for its saves.
     pub fn report_acquired(&self, turn: &mut Turn) {
         let records = self.parts.iter().flat_map(|it| &it.delivery.records);
@@ -95,7 +95,7 @@ impl Call {
         if self.unsaved > 0 && bytes > 0 {
             let message = ShardMessage::Ask {
                 token: self.caller.token,
-                conn: self.holder.conn,
+                conn: self.worker.conn,
                 // The message must not wait for metadata, or the response could overtake it.
                 metadata: i64::MIN,
                 ask: Internal::Acquired(bytes).into(),

@@ -34,7 +34,7 @@ pub struct Connection {
 
 /// A request whose outcome its client does not know yet.
 #[derive(Debug)]
-pub struct Call {
+pub struct PendingRequest {
     pub origin: Origin,
     pub request: Request,
     /// Whether the broker may have seen it.
@@ -46,7 +46,7 @@ pub struct Call {
 /// The outcome of a call, with the parts of the history that every API changes.
 pub(super) struct Outcome<'a> {
     pub connection: &'a mut Connection,
-    pub call: &'a Call,
+    pub call: &'a PendingRequest,
     /// `None` if the connection has closed first.
     pub response: Option<&'a Response>,
     pub names: &'a mut Names,

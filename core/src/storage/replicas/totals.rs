@@ -13,13 +13,14 @@ pub type ByBlock = BTreeSet<(u64, PartitionId)>;
 
 /// The aggregate of every replica's [`Summary`].
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Index {
+pub struct Totals {
     pub(super) needed: ByBlock,
     pub(super) uncheckpointed: ByBlock,
     pub(super) unwritten: ByBlock,
     pub(super) uncommitted: ByBlock,
     pub(super) suspected: BTreeSet<PartitionId>,
     pub(super) faulty: BTreeSet<PartitionId>,
+    /// The write-behind jobs that the round's sync waits for.
     pub(super) writing: usize,
     pub(super) closed_segments: usize,
     pub(super) tail_batches: usize,
@@ -76,7 +77,7 @@ pub fn shift<K: Ord>(
     }
 }
 
-impl Index {
+impl Totals {
     pub fn shift(&mut self, id: PartitionId, summaries: [&Summary; 2]) {
         let add = |sum: &mut usize, [from, to]: [usize; 2]| *sum = *sum + to - from;
         add(&mut self.writing, summaries.map(|it| it.writing.into()));
@@ -116,7 +117,7 @@ impl Index {
     }
 }
 
-/// What one replica contributes to the [`Index`].
+/// What one replica contributes to the [`Totals`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Summary {
     /// The oldest block that the log needs.
@@ -129,6 +130,7 @@ pub struct Summary {
     is_uncommitted: bool,
     is_suspected: bool,
     is_faulty: bool,
+    /// Its job is not ready for the round's sync: it still scans for orphan files, or writes segments.
     writing: bool,
     closed_segments: usize,
     tail_batches: usize,

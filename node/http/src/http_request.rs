@@ -22,7 +22,7 @@ use tokio::time::{sleep_until, timeout, Instant};
 
 use super::client::Client;
 use super::error::ApiError;
-use super::login::Session;
+use super::login::LoginSession;
 use super::memory::{Charge, Pool, UserLocks};
 use super::reply::{self, Reply};
 use super::workers;
@@ -153,10 +153,10 @@ pub fn is_browser(head: &Parts) -> bool {
         .is_some_and(|it| it.starts_with("Mozilla/") && !it.contains("PowerShell/"))
 }
 
-pub struct Call {
+pub struct HttpRequest {
     pub client: Client,
     pub limits: Rc<Limits>,
-    pub session: Session,
+    pub session: LoginSession,
     pub head: Parts,
     pub body: Incoming,
     /// The memory of the body, and of what is made from it.
@@ -169,7 +169,7 @@ pub struct Call {
     pub has_admin: bool,
 }
 
-impl Call {
+impl HttpRequest {
     pub fn header(&self, name: impl AsHeaderName) -> Option<&str> {
         header(&self.head.headers, name)
     }
