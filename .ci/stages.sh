@@ -52,7 +52,7 @@ campaign() {
 }
 
 stage planted all_but_pages "bugs of the node's disk path" 'test_build; lines "\| found$" 16 bugs 600 .ci/planted/run'
-stage released all_but_pages "the last release's tests and examples, against today's libraries" 'held 1 releases 1200 .ci/released/run'
+stage released all_but_pages "the last releases' tests and examples, against today's libraries" 'held 2 releases 1200 .ci/released/run'
 
 stage symbols all_but_pages "the release build has no interposed clock and no planted bug" symbols
 symbols() {
@@ -69,7 +69,7 @@ symbols() {
 stage instructions all_but_pages "core's hot paths, and a replicated batch" 'held 8 "ratios and counts" 1800 .ci/instructions/run'
 # It measures memory and fairness, so it comes before the stages that run in the background.
 stage hostile all_but_pages "no remote bytes stop or bend the broker" \
-  'broker; HOSTILE_FOLDER=$(mktemp -d -p "$scratch") held 10 cases 600 .ci/hostile/run'
+  'broker; HOSTILE_FOLDER=$(mktemp -d -p "$scratch") held 31 cases 1200 .ci/hostile/run --full'
 
 stage clippy all_but_pages "all targets" 'cargo clippy --quiet --workspace --all-targets -- -D warnings; ended "no warning"'
 
@@ -86,7 +86,7 @@ bulk() {
 # simulator STEPS runs the stage's part of .ci/simulator, which bounds its own CPU time.
 simulator() { test_build; release_simulator; lines '^== ' "$1" steps 0 .ci/simulator "$name"; }
 stage fresh libraries "fresh seeds, and that their hashes repeat" 'simulator 2'
-stage bugs libraries "planted bugs" 'simulator 1'
+stage bugs libraries "planted bugs" 'simulator 2'
 
 stage clients all_but_pages "real clients" \
   'broker; lines "^ +(confluent|kafka-python|aiokafka|kcat|rskafka|kafka-go|sarama): [0-9]+ records acknowledged$" 7 clients 900 .ci/clients/run'
@@ -107,8 +107,8 @@ power() {
 
 stage groups all_but_pages "groups and compaction with real clients" 'broker; held 16 stories 900 .ci/groups/run'
 stage cluster all_but_pages "three brokers that fail in turn, and network cuts, under real clients" \
-  'test_build; broker; held 17 "stories and kinds of faults" 600 .ci/cluster/run'
-stage upgrade all_but_pages "a rolling upgrade from an older release, and back" 'test_build; broker; held 1 stories 1200 .ci/cluster/rolling'
+  'test_build; broker; held 19 "stories and kinds of faults" 900 .ci/cluster/run'
+stage upgrade all_but_pages "rolling upgrades from older releases, and back" 'test_build; broker; held 2 stories 1800 .ci/cluster/rolling'
 stage compose everything "compose.yaml, the image's command, the Kubernetes manifests and the systemd unit, in namespaces" \
   'broker; held 24 steps 600 .ci/compose/run'
 stage docs everything "the commands of README.md and docs" 'test_build; broker; held 40 blocks 600 .ci/docs/run'
@@ -116,7 +116,7 @@ stage monitoring everything "incidents in cluster health, in Prometheus and in t
 stage librdkafka all_but_pages "its own tests" 'broker; lines "\| passed$" 110 cases 1200 .ci/librdkafka/run'
 stage java all_but_pages "the Java clients, admin clients and DumpLogSegments" 'broker; held 8 stories 900 .ci/java/run'
 stage security everything "ACL decisions against Kafka's, Kafka's admin tools, good and bad logins, and securing a running cluster" \
-  'broker; held 23 "comparisons, tools, clients, refusals and steps" 900 .ci/security/run'
+  'broker; held 25 "comparisons, tools, clients, refusals and steps" 900 .ci/security/run'
 stage ecosystem everything "Connect, Debezium, an S3 sink, MirrorMaker and Streams, while a broker dies" \
   'broker; held 4 stories 1200 .ci/ecosystem/run'
 stage transactions everything "real clients, and applications that process exactly once while brokers fail" \

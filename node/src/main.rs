@@ -1,4 +1,4 @@
-//! The `seedlog` binary: the broker and its command line. `docs/architecture.md` maps the crates below `node/`.
+//! The `seedlog` binary: the broker and its command line. `docs/code-map.md` maps the crates below `node/`.
 
 use std::process::ExitCode;
 

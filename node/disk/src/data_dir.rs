@@ -124,7 +124,7 @@ fn error_at(path: &Path, problem: impl Into<Problem>) -> DataDirError {
     }
 }
 
-/// The format version of the data directory as a whole: see "Formats" in `docs/architecture.md`.
+/// The format version of the data directory as a whole: see `docs/formats.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// The next start migrates the directory.

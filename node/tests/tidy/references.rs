@@ -104,7 +104,7 @@ fn unmapped_folders(map: &str, all: &[File]) -> Vec<String> {
     }));
     folders.dedup();
     let missing = folders.iter().filter(|it| !map.contains(*it));
-    Vec::from_iter(missing.map(|it| format!("docs/architecture.md: the code map omits {it}")))
+    Vec::from_iter(missing.map(|it| format!("docs/code-map.md: the code map omits {it}")))
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn the_manual_keeps_no_diary_and_maps_every_folder() {
     let all = files();
     let pages = all.iter().filter(|(path, _)| path.ends_with(".md"));
     assert_none(pages.flat_map(diary_entries));
-    let map = all.iter().find(|(path, _)| path == "docs/architecture.md");
+    let map = all.iter().find(|(path, _)| path == "docs/code-map.md");
     assert_none(unmapped_folders(&map.expect("the page").1, &all));
 }
 
