@@ -2,32 +2,35 @@
 
 items! {
     seedlog_core { schema with_apis }
-    seedlog_core::api { ACL_ANY ACL_MATCH AbortedTransaction Acl AclBinding AclCreated AclDeleted AclFilter AclOperation
-        AclPatternType AclPermission AclResourceType AclsDeleted ActiveProducer AddOffsetsToTxnRequest
-        AddOffsetsToTxnResponse AddPartitionsToTxnRequest AddPartitionsToTxnResponse AddRaftVoterRequest
-        AddRaftVoterResponse AddedPartition AlterClientQuotasRequest AlterClientQuotasResponse AlterConfigsRequest
-        AlterConfigsResponse AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse
-        AlterReplicaLogDirsRequest AlterReplicaLogDirsResponse AlterUserScramCredentialsRequest
+    seedlog_core::api { ACL_ANY ACL_MATCH AbortedTransaction AcknowledgeType AcknowledgementBatch Acl AclBinding
+        AclCreated AclDeleted AclFilter AclOperation AclPatternType AclPermission AclResourceType AclsDeleted
+        AcquiredRecords ActiveProducer AddOffsetsToTxnRequest AddOffsetsToTxnResponse AddPartitionsToTxnRequest
+        AddPartitionsToTxnResponse AddRaftVoterRequest AddRaftVoterResponse AddedPartition AlterClientQuotasRequest
+        AlterClientQuotasResponse AlterConfigsRequest AlterConfigsResponse AlterPartitionReassignmentsRequest
+        AlterPartitionReassignmentsResponse AlterReplicaLogDirsRequest AlterReplicaLogDirsResponse
+        AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse AlterUserScramCredentialsRequest
         AlterUserScramCredentialsResponse ApiRange ApiVersionsRequest ApiVersionsResponse Assigned Assignment
         BOOTSTRAP_ONCE BOOTSTRAP_RESET CLUSTER_METADATA CLUSTER_RESOURCE Client ConfigChange ConfigChanges ConfigQuery
         ConfigReplacement ConfigResource ConfigSynonym ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse
         ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse Coordinator CreateAclsRequest CreateAclsResponse
         CreatePartitionsRequest CreatePartitionsResponse CreateTopicsRequest CreateTopicsResponse Credential
         CredentialDeletion CredentialUpsertion CurrentLeader Cursor DeleteAclsRequest DeleteAclsResponse
-        DeleteGroupsRequest DeleteGroupsResponse DeleteRecordsRequest DeleteRecordsResponse DeleteTopicsRequest
-        DeleteTopicsResponse DescribeAclsRequest DescribeAclsResponse DescribeClientQuotasRequest
-        DescribeClientQuotasResponse DescribeClusterRequest DescribeClusterResponse DescribeConfigsRequest
-        DescribeConfigsResponse DescribeGroupsRequest DescribeGroupsResponse DescribeLogDirsRequest
-        DescribeLogDirsResponse DescribeProducersRequest DescribeProducersResponse DescribeQuorumRequest
-        DescribeQuorumResponse DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse
-        DescribeTransactionsRequest DescribeTransactionsResponse DescribeUserScramCredentialsRequest
-        DescribeUserScramCredentialsResponse DescribedAssignment DescribedBroker DescribedConfig DescribedConsumer
-        DescribedConsumerGroup DescribedGroup DescribedMember DescribedPartition DescribedPartitions DescribedQuorum
-        DescribedTopic DescribedTransaction DescribedTxnTopic DescribedUser DivergingEpoch ELECTION_PREFERRED
-        ELECTION_UNCLEAN ENTITY_CLIENT_ID ENTITY_IP ENTITY_USER EffectiveConfig ElectLeadersRequest ElectLeadersResponse
-        EndTxnRequest EndTxnResponse Endpoint EpochEnd EpochQuery FeatureUpdate FeatureUpdated FetchRequest
-        FetchResponse FinalizedFeature FindCoordinatorRequest FindCoordinatorResponse ForgottenTopic GroupDeleted
-        GroupOffsetQuery GroupOffsets GuardedResource HeartbeatRequest HeartbeatResponse IncrementalAlterConfigsRequest
+        DeleteGroupsRequest DeleteGroupsResponse DeleteRecordsRequest DeleteRecordsResponse
+        DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse DeleteTopicsRequest DeleteTopicsResponse
+        DescribeAclsRequest DescribeAclsResponse DescribeClientQuotasRequest DescribeClientQuotasResponse
+        DescribeClusterRequest DescribeClusterResponse DescribeConfigsRequest DescribeConfigsResponse
+        DescribeGroupsRequest DescribeGroupsResponse DescribeLogDirsRequest DescribeLogDirsResponse
+        DescribeProducersRequest DescribeProducersResponse DescribeQuorumRequest DescribeQuorumResponse
+        DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse DescribeTopicPartitionsRequest
+        DescribeTopicPartitionsResponse DescribeTransactionsRequest DescribeTransactionsResponse
+        DescribeUserScramCredentialsRequest DescribeUserScramCredentialsResponse DescribedAssignment DescribedBroker
+        DescribedConfig DescribedConsumer DescribedConsumerGroup DescribedGroup DescribedMember DescribedPartition
+        DescribedPartitions DescribedQuorum DescribedShareGroup DescribedShareMember DescribedTopic DescribedTransaction
+        DescribedTxnTopic DescribedUser DivergingEpoch ELECTION_PREFERRED ELECTION_UNCLEAN ENTITY_CLIENT_ID ENTITY_IP
+        ENTITY_USER EffectiveConfig ElectLeadersRequest ElectLeadersResponse EndTxnRequest EndTxnResponse Endpoint
+        EpochEnd EpochQuery FeatureUpdate FeatureUpdated FetchRequest FetchResponse FinalizedFeature
+        FindCoordinatorRequest FindCoordinatorResponse ForgottenTopic GroupDeleted GroupOffsetQuery GroupOffsets
+        GuardedResource HeartbeatRequest HeartbeatResponse IncrementalAlterConfigsRequest
         IncrementalAlterConfigsResponse InitProducerIdRequest InitProducerIdResponse JoinGroupRequest JoinGroupResponse
         JoinedMember LEAVES LEAVES_FOR_NOW LeaveGroupRequest LeaveGroupResponse LeavingMember ListConfigResourcesRequest
         ListConfigResourcesResponse ListGroupsRequest ListGroupsResponse ListOffsetsRequest ListOffsetsResponse
@@ -44,7 +47,12 @@ items! {
         QuotaFilter RESOURCE_BROKER RESOURCE_CLIENT_METRICS RESOURCE_GROUP RESOURCE_LOGGER RESOURCE_TOPIC Reassignment
         RecordError RecordsDeleted RemoveRaftVoterRequest RemoveRaftVoterResponse ReplicaState Request ResourceAltered
         ResourceConfigs Response SOURCE_BROKER SOURCE_CLUSTER SOURCE_DEFAULT SOURCE_GROUP SOURCE_STATIC SOURCE_TOPIC
-        SaslAuthenticateRequest SaslAuthenticateResponse SaslHandshakeRequest SaslHandshakeResponse SizeQuery
+        SaslAuthenticateRequest SaslAuthenticateResponse SaslHandshakeRequest SaslHandshakeResponse
+        ShareAcknowledgeRequest ShareAcknowledgeResponse ShareFetchRequest ShareFetchResponse ShareGroupDescribeRequest
+        ShareGroupDescribeResponse ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse ShareGroupOffsets
+        ShareOffsetsQuery SharePartition SharePartitionAcknowledged SharePartitionAltered SharePartitionFetched
+        SharePartitionOffset SharePartitionReset ShareTopic ShareTopicAcknowledged ShareTopicAltered ShareTopicDeleted
+        ShareTopicFetched ShareTopicOffsets ShareTopicQuery ShareTopicReset ShareTopicToDelete SizeQuery
         SupportedFeature SyncGroupRequest SyncGroupResponse TopicCommit TopicCommitted TopicCreated TopicDeleted
         TopicElected TopicElections TopicEpochEnds TopicEpochQuery TopicFetch TopicFetched TopicGrown TopicGrowth
         TopicIndexes TopicLogDirOutcomes TopicLogDirTarget TopicLogStarts TopicMetadata TopicOffsetDelete
@@ -65,13 +73,14 @@ items! {
     seedlog_core::config { ClientListener Config DEFAULT_LISTENER Knobs LISTENERS_SINCE Setting Settings
         TRANSACTION_CONNECTION_CHECK TopicDefaults boolean check_batch_size number }
     seedlog_core::contract { Answer Appetite Aside Ask Audit AuditEvent CloseReason Denial DiskAction Effects Halt
-        HaltCause Input JournalReport LOCAL_STORE LoginCheck LoginJob LoginResult NeighbourMessage Note OTHER_VOTERS
-        Origin PartitionRequest PartitionResult PeerReport QuorumReport QuotaUse ReadBudget RebalanceCause ShardEvent
-        ShardMessage ShardRequest ShardResponse TokenClaims TransactionClient TransactionEvent TransactionRef }
+        HaltCause Input InternalRequest JournalReport LOCAL_STORE LoginCheck LoginJob LoginResult NeighbourMessage Note
+        OTHER_VOTERS Origin PartitionRequest PartitionResult PeerReport QueueReport QuorumReport QuotaUse ReadBudget
+        RebalanceCause ShardEvent ShardMessage ShardRequest ShardResponse TokenClaims TransactionClient TransactionEvent
+        TransactionRef }
     seedlog_core::contract::peer { Address AlterIsr AppendAge Continuation CoordinatorPosition Copied CopyWanted
         Datagram Enlist EnlistPartition Enlisted FormerProcess Forwarded HighWatermark HighWatermarks IsrChange
         LeaderWatermark Leaving LogPosition Markers PROXY_SINCE PartitionMarker PeerMessage Progress Proxied
-        ProxiedResponse Pull Pulled QUORUM_SHARD Recovery Registered Registration Status VoterSet }
+        ProxiedResponse Pull Pulled QUORUM_SHARD QueueMessage Recovery Registered Registration Status VoterSet }
     seedlog_core::decoders { Script TARGETS Target block_headers decompression frames journal manifest metadata records
         recovery recovery_of rows sasl }
     seedlog_core::disk { DiskDone DiskError DiskOp DiskRequest DiskResult Path }
@@ -85,15 +94,16 @@ items! {
     seedlog_core::format::ring { BLOCK_HEADER BLOCK_MAGIC BlockHeader BlockPlace BlockSpec Extent FILE_HEADER FILE_MAGIC
         FILE_PRELUDE FIRST_PAGE FORMAT_VERSION Owner PAGE Proof Ring file_header pages_for }
     seedlog_core::format::ring_scan { Payload Recovered Recovery scan_journal }
-    seedlog_core::group { Change Groups Record partition_of }
+    seedlog_core::group { Change Groups Record ShareRecord partition_of }
     seedlog_core::group::embedded { Assignment CONSUMER PartitionsByName Subscription read write }
     seedlog_core::ids { CallId ConnId NodeId OpId PartId PartitionId ProducerIdAndEpoch RequestId ShardId Uuid WorkId }
     seedlog_core::image { AUTHORIZER_MODE AuthorizerMode AuthorizerRecord ConfigEntry ConfigsRecord ControllerRecord
-        CredentialRecord DataLoss DeletedEpochRecord FEATURE GroupConfig Image LEVEL LISTED_CONFIGS LevelRecord
-        MemberRecord OFFSETS_TOPIC PartitionState PartitionsRecord ProducerIdsRecord QuotaBucket QuotaKind QuotaRecord
-        Record RegisterBrokerRecord RemoveCredentialRecord RemoveTopicRecord SECURITY_SINCE SUPER_USERS SaltKeyRecord
-        Security TRANSACTIONS_SINCE TRANSACTIONS_TOPIC TRANSACTION_FEATURE ThrottleKeys Topic TopicConfig TopicRecord
-        TransactionsRecord UnregisterRecord broker_name_of decode_records encode_records fold_name }
+        CredentialRecord DataLoss DeadLetterConfig DeletedEpochRecord FEATURE GroupConfig Image LEVEL LISTED_CONFIGS
+        LevelRecord MemberRecord OFFSETS_TOPIC PartitionState PartitionsRecord ProducerIdsRecord QuotaBucket QuotaKind
+        QuotaRecord Record RegisterBrokerRecord RemoveCredentialRecord RemoveTopicRecord SECURITY_SINCE SHARE_FEATURE
+        SHARE_GROUPS_SINCE SUPER_USERS SaltKeyRecord Security TRANSACTIONS_SINCE TRANSACTIONS_TOPIC TRANSACTION_FEATURE
+        ThrottleKeys Topic TopicConfig TopicRecord TransactionsRecord UnregisterRecord broker_name_of decode_records
+        encode_records fold_name is_cluster_config }
     seedlog_core::image::balancing { AUTO_REBALANCE DECOMMISSIONING DECOMMISSIONING_BROKERS REBALANCE_DELAY_MS
         REBALANCE_DELAY_MS_DEFAULT REBALANCE_RATE REBALANCE_RATE_DEFAULT }
     seedlog_core::ledger { Context Decision Event Ledger Ledgers Proposal Reads Ticket }
@@ -135,6 +145,7 @@ items! {
 }
 
 methods! {
+    seedlog_core::api::AcknowledgeType { from_code }
     seedlog_core::api::AclFilter { is_valid matches }
     seedlog_core::api::AclOperation { VALUES code from_code name }
     seedlog_core::api::AclPatternType { VALUES code from_code name }
@@ -153,6 +164,7 @@ methods! {
     seedlog_core::api::PartitionOffsetQuery { UNSUPPORTED }
     seedlog_core::api::Request { api empty heap_bytes outcome read write }
     seedlog_core::api::Response { empty held_bytes read write }
+    seedlog_core::api::SharePartitionFetched { bytes }
     seedlog_core::api::TopicMetadata { name }
     seedlog_core::api::TopicRef { name_and_id }
     seedlog_core::api::WantedTopic { name }
@@ -184,20 +196,50 @@ methods! {
     seedlog_core::contract::Origin { PROXIED }
     seedlog_core::contract::PartitionRequest { failed needs_leader }
     seedlog_core::contract::PartitionResult { error }
+    seedlog_core::contract::ReadBudget { of }
     seedlog_core::contract::peer::Datagram { is_bulk is_of_transactions read receiver write }
     seedlog_core::contract::peer::Proxied { identity new }
+    seedlog_core::contract::peer::QueueMessage { responses saves }
     seedlog_core::contract::peer::VoterSet { is_foreign }
     seedlog_core::decoders::Script { all byte is_over new number signed take }
     seedlog_core::disk::DiskRequest { is_write_through }
     seedlog_core::error_code::ErrorCode { code from_code name }
-    seedlog_core::group::Groups { all apply apply_marker apply_pending bytes get }
+    seedlog_core::format::batch_index::BatchEntry { encode encode_with }
+    seedlog_core::format::batch_index::Owner { of }
+    seedlog_core::format::checkpoint::Entry { encode read }
+    seedlog_core::format::frame::Frame { encode read }
+    seedlog_core::format::pieces::Pieces { page push size slices }
+    seedlog_core::format::ring::BlockHeader { decode encode link pages }
+    seedlog_core::format::ring::Ring { can_grow capacity clamp_future_times durable_seq find_space free_pages free_runs
+        fresh grown id largest_block leaves_free live next_block next_page next_seq release synced written_ms }
+    seedlog_core::format::ring_scan::Payload { frames }
+    seedlog_core::format::ring_scan::Recovered { frames }
+    seedlog_core::group::Groups { all apply apply_marker apply_pending apply_share bytes get }
     seedlog_core::group::Record { decode encode }
+    seedlog_core::group::ShareRecord { decode }
     seedlog_core::ids::NodeId { NONE }
     seedlog_core::ids::ProducerIdAndEpoch { NONE new }
     seedlog_core::ids::Uuid { ZERO is_zero to_base64 }
     seedlog_core::image::AuthorizerMode { ALL name named }
+    seedlog_core::image::ConfigEntry { bytes }
+    seedlog_core::image::DeadLetterConfig { all }
+    seedlog_core::image::GroupConfig { of }
+    seedlog_core::image::Image { NONE apply broker_configs broker_ids brokers cluster_configs controller data_losses
+        decommissioning default_replicas deleted_epoch fault folded group_configs is_decommissioning is_removed level
+        members named names next_producer_id offset partition partitions records resolve security topic_bytes topic_of
+        topics transactions_topic unfenced }
+    seedlog_core::image::PartitionState { added_replicas alone final_replicas former_replicas }
+    seedlog_core::image::PartitionsRecord { end }
     seedlog_core::image::QuotaKind { ALL key rate_in }
-    seedlog_core::image::Security { NONE acls_of authorizer is_super_user mode quota_records users }
+    seedlog_core::image::Record { level }
+    seedlog_core::image::Security { NONE acls_of authorizer deciding_acl is_super_user mode quota_records users }
+    seedlog_core::image::ThrottleKeys { BOTH FOLLOWER LEADER }
+    seedlog_core::image::Topic { configs effective has min_isr name partitions ranges states }
+    seedlog_core::image::TopicConfig { opts_out_of_syncing retention set set_new }
+    seedlog_core::ledger::Ledgers<L, u8> { appended ask congested decide follow hard has_events held_bytes hold
+        is_committed load marker_appended new next_deadline next_event next_proposal read_done reads refused snapshot
+        submit to_load unfinished }
+    seedlog_core::ledger::Proposal<L> { batches bytes is_snapshot producer records }
     seedlog_core::limits::Limits { DEFAULT all for_shards items_in list }
     seedlog_core::log::AbortSearch { advance new range_of }
     seedlog_core::log::Admitted { head header own }
@@ -229,6 +271,8 @@ methods! {
     seedlog_core::log::Retention { again_by }
     seedlog_core::log::Segment { add empty name pages_from }
     seedlog_core::log::SegmentName { at of_file }
+    seedlog_core::log::SegmentVerifier { new next_read offset read_done skip_to }
+    seedlog_core::log::ValidatedBatch { header own }
     seedlog_core::log::Walk { new next_read offset read_done skip_to }
     seedlog_core::log::checkpoint::Entry { encode read }
     seedlog_core::log::frame::Frame { encode read }
@@ -256,8 +300,10 @@ methods! {
     seedlog_core::partition::Leadership { of_one_voter }
     seedlog_core::partition::Replica { check committed counted epoch_start high_watermark is_follower is_quarantined
         is_under_min_isr last_stable_offset leader_epoch leads_others log may_be_behind new stable watermark }
+    seedlog_core::partition::Waiters<u8> { count park partitions release }
     seedlog_core::partition::Watermark { NONE }
     seedlog_core::planted::Bug { ALL description find finders label number }
+    seedlog_core::planted::Knobs { plants with }
     seedlog_core::pools::Pool { available give has_room has_space held holding is_nearly_full is_pressed max new
         of_answers of_requests of_responses room spare take }
     seedlog_core::pools::Pools { answers new responses }
@@ -272,7 +318,7 @@ methods! {
     seedlog_core::seed::Stream { number split uuid }
     seedlog_core::shard::Shard { appetite boot boot_with_listeners check check_sample check_turn config connections
         durable_groups durable_metadata durable_transactions follower_end halt_cause handle has_recovered identity image
-        is_out_of_space is_ready journal metadata_replica next_deadline pools quorum read_budget replicas settle
+        is_out_of_space is_ready journal metadata_replica next_deadline pools queues quorum read_budget replicas settle
         stage_name unrest voters waits_for_journal_space waits_for_room waits_in_vain }
     seedlog_core::shard::Takeover { new }
     seedlog_core::storage::Storage { admin_room admin_space advance_reboot append_decided append_marker append_outcome
@@ -295,9 +341,4 @@ methods! {
         tell_all }
     seedlog_core::work::Weight { plain_max }
     seedlog_core::work::keys::KeyMap { entry span }
-    seedlog_core::ledger::Ledgers<L, u8> { appended ask congested decide follow hard has_events held_bytes hold
-        is_committed load marker_appended new next_deadline next_event next_proposal read_done reads refused snapshot
-        submit to_load unfinished }
-    seedlog_core::ledger::Proposal<L> { batches bytes is_snapshot producer records }
-    seedlog_core::partition::Waiters<u8> { count park partitions release }
 }

@@ -12,8 +12,8 @@ items! {
     seedlog_sim::check::troubles { Troubles }
     seedlog_sim::check::wall_clock { WallClock }
     seedlog_sim::check::watch { Watch }
-    seedlog_sim::cluster { Explanation Findings Options Plan TRACE_KINDS explain format_scenario judge_history run
-        run_inside_madsim shrink_failure shrink_while too_few }
+    seedlog_sim::cluster { Explanation Findings Options Plan Records TRACE_KINDS TextError explain format_scenario
+        judge_history run run_inside_madsim shrink_failure shrink_while too_few }
     seedlog_sim::cluster::planted { all is_known search seeds }
     seedlog_sim::disk { Decayed FileSystem SECTOR SimDisk concerns is_compacted path_of }
     seedlog_sim::draws { Draws number_of }
@@ -68,7 +68,7 @@ methods! {
     seedlog_sim::check::wall_clock::WallClock { ahead_ms may_show misled_ms set starts was_set }
     seedlog_sim::cluster::Explanation { card columns focus html lines }
     seedlog_sim::cluster::Findings { rule }
-    seedlog_sim::cluster::Plan { fault_lines has_expectations of_seed to_scenario unmet with_seed }
+    seedlog_sim::cluster::Plan { FEATURES fault_lines has_expectations has_feature of_seed to_scenario unmet with_seed }
     seedlog_sim::disk::SimDisk { abandon arm bytes change has heal list lose lose_one patch paths peek power_loss put
         rot run some_folder spare_compaction spoil spoil_sector }
     seedlog_sim::draws::Draws { new of }
