@@ -108,7 +108,6 @@ pub(crate) fn overridden_settings(config: &Config, image: &Image) -> Vec<ShardEv
             in_force: value.trim().into(),
         })
     })
-    .chain(super::initial_configs::overridden(config, image))
     .collect()
 }
 

@@ -59,7 +59,7 @@ fn default_of(name: &str) -> String {
 }
 
 /// Returns one warning for each of this broker's initial configs that differs from the cluster's value.
-pub(super) fn overridden(config: &Config, image: &Image) -> Vec<ShardEvent> {
+pub(crate) fn overridden_configs(config: &Config, image: &Image) -> Vec<ShardEvent> {
     let initial = config.settings.topic_defaults.initial_configs().iter();
     let each = initial.filter_map(|(name, wanted)| {
         let stored = value_of(image.cluster_configs(), name);
@@ -95,10 +95,14 @@ mod tests {
         let epoch = image.controller().map_or(1, |it| it.epoch + 1);
         let voters = [(NodeId(1), &voter)].into_iter();
         image.apply(&begin_epoch(&config, image, epoch, voters), 1);
-        let warnings = overridden(&config, image).into_iter().map(|it| match it {
-            ShardEvent::SettingOverridden { name, in_force, .. } => format!("{name}={in_force}"),
-            other => panic!("{other:?}"),
-        });
+        let warnings = overridden_configs(&config, image)
+            .into_iter()
+            .map(|it| match it {
+                ShardEvent::SettingOverridden { name, in_force, .. } => {
+                    format!("{name}={in_force}")
+                }
+                other => panic!("{other:?}"),
+            });
         warnings.collect()
     }
 

@@ -29,6 +29,7 @@ pub(crate) use decide::{COLLIDES, TRANSACTIONS_NEED_UPGRADE};
 pub(crate) use defaults::overridden_settings;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
 pub use initial_configs::check_cluster_configs;
+pub(crate) use initial_configs::overridden_configs;
 pub(crate) use publisher::Publisher;
 pub use removal::after_recovery;
 pub(crate) use resend::{Changes, Fate, Subjects};

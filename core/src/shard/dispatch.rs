@@ -6,7 +6,7 @@ use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, OpOwner, PartId, ShardId};
 use crate::image::{AuthorizerMode, Record, OFFSETS_TOPIC};
 use crate::ledger::{Ledger, Ledgers};
-use crate::metadata::{overridden_settings, METADATA};
+use crate::metadata::{overridden_configs, overridden_settings, METADATA};
 use crate::partition::{Replica, Watermark};
 use crate::quorum::lease;
 use crate::requests::{send_group_event, Lookup};
@@ -339,9 +339,9 @@ impl Shard {
             self.storage
                 .apply_metadata(turn, &image, first, offset, records);
         } else if begins {
-            turn.out
-                .notes
-                .extend(overridden_settings(turn.config, &image));
+            let notes = &mut turn.out.notes;
+            notes.extend(overridden_settings(turn.config, &image));
+            notes.extend(overridden_configs(turn.config, &image));
         }
         while let Some(released) = self.storage.next_released() {
             self.released(now, released, out);

@@ -6,6 +6,7 @@ use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use seedlog_client::access::names::check_quotas;
 use seedlog_client::access::{alter_quotas, entity_json, quota_number, quotas};
+use seedlog_client::routing::Client;
 use seedlog_core::api::{
     quota_bits, QuotaChange, QuotaChanges, QuotaEntity, QuotaEntry, ENTITY_CLIENT_ID, ENTITY_IP,
     ENTITY_USER,
@@ -133,13 +134,36 @@ fn entity_text(entity: &[QuotaEntity]) -> String {
     Vec::from_iter(entity.iter().map(part)).join(", ")
 }
 
-/// Runs a `quota` subcommand.
-pub fn run(command: &Quota, target: &Target, output: Output) -> Result<(), CommandError> {
-    let change = |key: &str, rate: Option<u64>| QuotaChange {
+fn change(key: &str, rate: Option<u64>) -> QuotaChange {
+    QuotaChange {
         key: key.into(),
         value: rate.map_or(0, quota_bits),
         remove: rate.is_none(),
-    };
+    }
+}
+
+/// The changes that delete an entity's quotas with these keys, or all if none is named.
+fn deletions(
+    client: &mut Client,
+    entity: &[QuotaEntity],
+    named: &[&str],
+) -> Result<Vec<QuotaChange>, CommandError> {
+    let existing = quotas(client, entity, true)?
+        .into_iter()
+        .flat_map(|it| it.values);
+    let deleted = existing.filter(|it| named.is_empty() || named.contains(&&it.key[..]));
+    let ops = Vec::from_iter(deleted.map(|it| change(&it.key, None)));
+    if ops.is_empty() {
+        return Err(CommandError::failed(format!(
+            "{}: no such quota; list the quotas with `seedlog quota ls`",
+            entity_text(entity)
+        )));
+    }
+    Ok(ops)
+}
+
+/// Runs a `quota` subcommand.
+pub fn run(command: &Quota, target: &Target, output: Output) -> Result<(), CommandError> {
     let (verb, mut client, changes) = match command {
         Quota::Ls { entity } => {
             return print_quotas(
@@ -178,18 +202,7 @@ pub fn run(command: &Quota, target: &Target, output: Output) -> Result<(), Comma
                     .map(|it| it.0.key()),
             );
             let mut client = target.connect()?;
-            let existing = quotas(&mut client, &entity, true)?
-                .into_iter()
-                .flat_map(|it| it.values);
-            let deleted = existing.filter(|it| named.is_empty() || named.contains(&&it.key[..]));
-            let ops = Vec::from_iter(deleted.map(|it| change(&it.key, None)));
-            if ops.is_empty() {
-                let why = format!(
-                    "{}: no such quota; list the quotas with `seedlog quota ls`",
-                    entity_text(&entity)
-                );
-                return Err(CommandError::failed(why));
-            }
+            let ops = deletions(&mut client, &entity, &named)?;
             ("deleted", client, QuotaChanges { entity, ops })
         }
     };

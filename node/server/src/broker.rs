@@ -319,8 +319,12 @@ impl Shards {
         }
     }
 
-    /// Announces a clean stop. Kafka's listeners stay open for as long as Metadata lists this broker.
-    fn begin_stop(&self, acceptor: &mut Acceptor, run: &Run) {
+    /// The first signal begins a clean stop, and the second exits at once. Kafka's listeners stay open for as long as
+    /// Metadata lists this broker.
+    fn stop(&self, again: bool, acceptor: &mut Acceptor, run: &Run) {
+        if again {
+            std::process::exit(130);
+        }
         self.handle.status.stops.store(true, Relaxed);
         self.handle.status.record_change();
         acceptor.close_http();
@@ -408,10 +412,7 @@ impl Shards {
                     shutdown.halt_shards();
                 }
                 () = signals.recv() => {
-                    if stopping.is_some() {
-                        std::process::exit(130);
-                    }
-                    self.begin_stop(acceptor, run);
+                    self.stop(stopping.is_some(), acceptor, run);
                     stopping = Some(Instant::now() + stop_max);
                 }
                 _ = poll.tick() => {

@@ -317,6 +317,7 @@ fn every_saved_directory_is_exported() {
                 );
                 vec![1..100, 100..101]
             }
+            "3-queues" => vec![1..101, 0..6],
             // `migration.rs` lists the contents.
             "2-killed" => vec![13..20, 35..210, 0..200, 0..10],
             _ => vec![0..200, 200..201],

@@ -2,11 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
-use serde_json::Value;
+use serde_json::json;
 
 use crate::access::assert_fails;
+use crate::cluster::logged;
 use crate::command_config::{config, login};
+use crate::http::web::{column, Web};
 use crate::operate::run;
 use crate::process::*;
 use crate::security::Site;
@@ -117,22 +120,24 @@ fn saved_share_groups_keep_their_queues_and_configs() {
     let data = copy_of("3-queues", "opened");
     let out = output_of(seedlog().arg("check").arg(&data));
     assert!(out.status.success(), "{out:?}");
-    let broker = started(dev(&data).args(["--shards", "1"]));
+    let mut broker = started(
+        dev(&data)
+            .args(words("--shards 1 --http-port 0"))
+            .stderr(Stdio::piped()),
+    );
+    let url = logged(&mut broker.process, "url=http://");
+    let web = Web::at(url.trim());
     for group in ["old", "new"] {
         let configs = run(&broker, &format!("group config {group}"));
         let limit = configs
             .lines()
             .find(|it| it.starts_with("share.delivery.count.limit"));
         assert!(limit.is_some_and(|it| it.contains('9')), "{configs}");
-        let jobs = run(
-            &broker,
-            &format!("consume jobs --queue {group} --until-end -o json"),
-        );
-        let deliveries = jobs.lines().map(|line| {
-            let job: Value = serde_json::from_str(line).expect("JSON");
-            format!("{}:{}", job["offset"], job["delivery_count"])
-        });
-        assert_eq!(Vec::from_iter(deliveries), ["3:2", "4:1", "5:1"], "{group}");
+        let receive =
+            format!("POST /queues/{group}/topics/jobs/receive?timeout=20000&max_records=9");
+        let jobs = web.send(&receive, &[]).ok();
+        assert_eq!(column(&jobs, "offset"), json!([3, 4, 5]), "{group}");
+        assert_eq!(column(&jobs, "delivery_count"), json!([2, 1, 1]), "{group}");
     }
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");

@@ -19,7 +19,7 @@ fn file_in(folder: &Path) -> PathBuf {
 }
 
 fn configs(broker: &Broker) -> String {
-    client(broker, &words("cluster config get"))
+    client(broker, &words("cluster config get")).replace('\t', "=")
 }
 
 #[track_caller]

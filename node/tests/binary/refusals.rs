@@ -22,8 +22,9 @@ fn a_move_is_cancelled_while_a_command_waits_for_it(any: &Broker) {
     let waiting = command.stderr(Stdio::piped()).spawn().expect("started");
     wait_for_output(any, "cluster reassign t --cancel", "t/0: cancelled");
     assert_data_eq!(
-        refused(&ended(waiting)),
+        failed(&ended(waiting)),
         str![[r#"
+seedlog: warning: --replicas 3 leaves a single replica, on broker 3; --replication-factor sets their number
 seedlog: t/0: another command changed or cancelled the reassignment
 
 "#]]

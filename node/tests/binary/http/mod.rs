@@ -11,4 +11,4 @@ mod rights;
 mod search;
 mod slips;
 mod tail;
-mod web;
+pub mod web;
