@@ -8,6 +8,7 @@
 mod acceptor;
 mod bootstrap;
 pub mod broker;
+mod budgets;
 mod cpu_pool;
 pub mod descriptors;
 pub mod error;

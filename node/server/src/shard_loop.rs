@@ -28,11 +28,12 @@ use seedlog_handle::event::{Accepted, Event, Query};
 use seedlog_handle::metrics::report::ShardReport;
 use seedlog_handle::metrics::shard_queries::PendingQueries;
 use seedlog_handle::Handle;
-use seedlog_net::server::{Connection, Waiting};
+use seedlog_net::server::Connection;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::time::Sleep;
 
+use crate::budgets::Budget;
 use crate::journal_startup::JournalAdmission;
 use crate::logins::Logins;
 use crate::peers::Peers;
@@ -93,19 +94,6 @@ struct Client {
     peer: SocketAddr,
 }
 
-/// The kinds of requests that have separate memory budgets.
-const KINDS: [Waiting; 4] = {
-    const fn kind(produce: bool, small: bool) -> Waiting {
-        Waiting { produce, small }
-    }
-    [
-        kind(true, true),
-        kind(true, false),
-        kind(false, true),
-        kind(false, false),
-    ]
-};
-
 struct ShardLoop {
     me: ShardId,
     config: Config,
@@ -119,8 +107,8 @@ struct ShardLoop {
     timer: Pin<Box<Sleep>>,
     sockets: Rc<ShardSockets>,
     clients: BTreeMap<ConnId, Client>,
-    /// Connections whose next request waits for its memory budget, by [`KINDS`].
-    blocked: [VecDeque<ConnId>; KINDS.len()],
+    /// Connections whose next request waits for its memory budget, by [`Budget`].
+    blocked: [VecDeque<ConnId>; Budget::ALL.len()],
     next_conn: u64,
     turns: u64,
     /// The last turn has queued datagrams, which other tasks of this thread write.
@@ -304,7 +292,9 @@ impl ShardLoop {
         let halted = self.dispatch_effects(now, out);
         self.sockets
             .set_budget(self.shard.read_budget().frame_bytes);
-        if (0..KINDS.len()).any(|kind| !self.blocked[kind].is_empty() && self.has_budget(kind)) {
+        let may_go_on =
+            |it: Budget| !self.blocked[it as usize].is_empty() && it.is_available(&self.shard);
+        if Budget::ALL.into_iter().any(may_go_on) {
             self.sockets.wakeup.notify_one();
         }
         halted
@@ -391,12 +381,6 @@ impl ShardLoop {
         ConnId(self.next_conn - 1)
     }
 
-    /// Whether a request of this kind may be decoded now.
-    fn has_budget(&self, kind: usize) -> bool {
-        let Waiting { produce, small } = KINDS[kind];
-        self.shard.read_budget().of(produce, small) > 0
-    }
-
     fn accept(&mut self, now: Now, accepted: Accepted, out: &mut Effects) {
         let Ok(stream) = TcpStream::from_std(accepted.stream) else {
             return;
@@ -456,11 +440,12 @@ impl ShardLoop {
                 client.socket.mark_ready();
             }
         }
-        // Connections that have waited for memory go first. Rotate the kinds, because the first may use up a shared budget.
-        let first = self.turns as usize;
-        for kind in (0..KINDS.len()).map(|kind| (kind + first) % KINDS.len()) {
-            for _ in 0..self.blocked[kind].len().min(CONNS_PER_TURN) {
-                if let Some(conn) = self.unblock(kind) {
+        // Connections that have waited for memory go first. Rotate the budgets, because some share a pool.
+        let mut budgets = Budget::ALL;
+        budgets.rotate_left(self.turns as usize % Budget::ALL.len());
+        for budget in budgets {
+            for _ in 0..self.blocked[budget as usize].len().min(CONNS_PER_TURN) {
+                if let Some(conn) = self.unblock(budget) {
                     self.serve_client(now, conn, out);
                 }
             }
@@ -471,13 +456,13 @@ impl ShardLoop {
     }
 
     /// Takes the connection that has waited longest for this budget, if some of it is free.
-    fn unblock(&mut self, kind: usize) -> Option<ConnId> {
-        if !self.has_budget(kind) {
+    fn unblock(&mut self, budget: Budget) -> Option<ConnId> {
+        if !budget.is_available(&self.shard) {
             return None;
         }
-        let conn = self.blocked[kind].pop_front()?;
+        let conn = self.blocked[budget as usize].pop_front()?;
         let lists = &self.clients.get(&conn)?.socket.blocked;
-        lists.set(lists.get() & !(1 << kind));
+        lists.set(lists.get() & !(1 << budget as u8));
         Some(conn)
     }
 
@@ -544,17 +529,13 @@ impl ShardLoop {
         if let Some(image) = self.shard.image() {
             codec.set_feature_level(image);
         }
-        while let Some(mut waiting) = codec.waiting() {
-            // Only produce requests run concurrently. Any other request behind an in-flight one would just wait in the
-            // budget for small requests, and many of them would block those that can be served at once.
-            waiting.small &= waiting.produce || codec.pending_requests() == 0;
-            let kind = KINDS.iter().position(|kind| *kind == waiting);
-            let kind = kind.unwrap_or_default();
-            if !self.has_budget(kind) {
-                let lists = socket.blocked.get();
-                if lists & 1 << kind == 0 {
-                    socket.blocked.set(lists | 1 << kind);
-                    self.blocked[kind].push_back(conn);
+        while let Some(waiting) = codec.waiting() {
+            let budget = Budget::of(waiting, codec.pending_requests() > 0);
+            if !budget.is_available(&self.shard) {
+                let (lists, bit) = (socket.blocked.get(), 1 << budget as u8);
+                if lists & bit == 0 {
+                    socket.blocked.set(lists | bit);
+                    self.blocked[budget as usize].push_back(conn);
                 }
                 break;
             }

@@ -258,7 +258,7 @@ pub struct ClientSocket {
     unreported: Cell<u64>,
     /// What the core was last told: the number of buffered bytes, and whether a complete request is waiting.
     pub reported: Cell<(usize, bool)>,
-    /// The lists of blocked connections that this one is in, with one bit per kind of request.
+    /// The lists of blocked connections that this one is in, with one bit per budget.
     pub blocked: Cell<u8>,
     /// Whether the core was told that the client has closed its sending side.
     pub reported_leaving: Cell<bool>,
