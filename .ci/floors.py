@@ -9,17 +9,17 @@ from pathlib import Path
 
 # A crate must pass at least so many tests, so that none drop out unseen.
 FLOORS = {
-    "base": 38,
+    "base": 45,
     "chaos": 7,
-    "cli": 40,
-    "client": 9,
+    "cli": 48,
+    "client": 17,
     "core": 590,
     "disk": 46,
     "format2": 8,
     "handle": 5,
     "http": 10,
     "net": 228,
-    "node": 255,
+    "node": 280,
     "offline": 3,
     "server": 33,
     "sim": 380,

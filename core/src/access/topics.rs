@@ -8,7 +8,7 @@ use crate::api::AclOperation::{
 };
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::image::fold_name;
+use crate::image::{fold_name, AUTHORIZER_MODE, SUPER_USERS};
 use crate::metadata::{decide_name, COLLIDES};
 
 /// The state that the check of a Metadata request passes to its filter.
@@ -249,11 +249,22 @@ fn unaltered(rights: &mut Rights, resource_type: i8, name: &str) -> Option<Resou
     })
 }
 
+/// Whether a query names only the configs of the authorizer. An empty list of keys stands for all.
+fn is_about_authorizer(query: &ConfigQuery) -> bool {
+    let keys = query.keys.as_deref().unwrap_or_default();
+    let is_of_authorizer = |key: &String| [AUTHORIZER_MODE, SUPER_USERS].contains(&&key[..]);
+    query.resource_type == RESOURCE_BROKER && !keys.is_empty() && keys.iter().all(is_of_authorizer)
+}
+
 impl Guarded for DescribeConfigsRequest {
     type Kept = Vec<ResourceConfigs>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         Verdict::each(&mut self.resources, |it| {
+            // Whoever may delete a user must be able to see whether that is the last superuser.
+            if is_about_authorizer(it) && rights.has_on_cluster(Alter) {
+                return None;
+            }
             Some(ResourceConfigs {
                 error: config_error(rights, DescribeConfigs, it.resource_type, &it.resource_name)?,
                 error_message: Some(REFUSED.into()),

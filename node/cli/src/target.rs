@@ -95,7 +95,7 @@ pub fn addresses(text: &str) -> Result<String, &'static str> {
             .rsplit_once(':')
             .is_some_and(|it| it.1.parse::<u16>().is_ok())
     };
-    if !text.contains('/') && text.split(',').all(has_port) {
+    if !text.is_empty() && !text.contains('/') && text.split(',').all(has_port) {
         Ok(text.into())
     } else {
         Err("expected HOST or HOST:PORT")

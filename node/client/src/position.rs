@@ -17,7 +17,20 @@ const EXPECTED: &str =
 /// The years 2001 to 2099, in seconds since 1970.
 const PLAUSIBLE_SECONDS: Range<u64> = 1_000_000_000..4_102_444_800;
 
-/// The time that a number is as seconds, ms, µs or ns since 1970, or as a date such as 20261219, if that time is plausible.
+/// Reads digits such as 20261219, 202612191800 or 20261219180000.
+fn compact_date(digits: &str) -> Option<SystemTime> {
+    let all = [8, 12, 14]
+        .contains(&digits.len())
+        .then(|| format!("{digits:0<14}"))?;
+    let [month, day, hour, minute, second] = [4, 6, 8, 10, 12].map(|at| &all[at..at + 2]);
+    humantime::parse_rfc3339(&format!(
+        "{}-{month}-{day}T{hour}:{minute}:{second}Z",
+        &all[..4]
+    ))
+    .ok()
+}
+
+/// The time that a number is as seconds, ms, µs or ns since 1970, or as a compact date, if that time is plausible.
 pub fn as_time(number: i64) -> Option<SystemTime> {
     let number = u64::try_from(number).ok()?;
     let units = [
@@ -26,9 +39,7 @@ pub fn as_time(number: i64) -> Option<SystemTime> {
         Duration::from_micros,
         Duration::from_nanos,
     ];
-    let (year, month, day) = (number / 10_000, number / 100 % 100, number % 100);
-    let date = humantime::parse_rfc3339(&format!("{year}-{month:02}-{day:02}T00:00:00Z")).ok();
-    let date = date.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    let date = compact_date(&number.to_string()).and_then(|it| it.duration_since(UNIX_EPOCH).ok());
     let mut readings = units.into_iter().map(|it| it(number)).chain(date);
     let since_1970 = readings.find(|it| PLAUSIBLE_SECONDS.contains(&it.as_secs()))?;
     Some(UNIX_EPOCH + since_1970)
@@ -185,6 +196,8 @@ mod tests {
         };
         for (offset, time) in [
             (20_261_219, "2026-12-19T00:00:00Z"),
+            (202_612_191_830, "2026-12-19T18:30:00Z"),
+            (20_261_219_183_005, "2026-12-19T18:30:05Z"),
             (1_799_035_610, "2027-01-04T04:06:50Z"),
             (1_799_035_610_613, "2027-01-04T04:06:50.613Z"),
             (1_799_035_610_613_000, "2027-01-04T04:06:50.613Z"),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::NodeId;
+use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_net::consumer::{list_offsets_request, metadata_request, TopicPartition};
 pub use seedlog_net::consumer::{topic_ref, Isolation, EARLIEST, LATEST};
 
@@ -279,12 +279,29 @@ pub fn delete_topic_request(name: &str, timeout_ms: i32) -> Request {
     })
 }
 
-/// Builds a DeleteRecords for each leader. `starts` has the first offset to keep, by partition.
+/// Refuses to trim an internal topic. The broker's own refusal calls the name invalid.
+pub fn check_trimmable(topic: &TopicMetadata) -> Result<(), String> {
+    if topic.is_internal {
+        return Err(format!(
+            "topic {} is internal, so it cannot be trimmed",
+            topic.name()
+        ));
+    }
+    Ok(())
+}
+
+/// Builds a DeleteRecords for each leader. `starts` has the first offset to keep in each partition of the topic with the id
+/// `planned`. Those offsets mean nothing in a new topic of the same name.
 pub fn delete_records_requests(
     topic: &TopicMetadata,
+    planned: Uuid,
     starts: &BTreeMap<i32, i64>,
     timeout_ms: i32,
 ) -> Result<Vec<(NodeId, Request)>, ClientError> {
+    if topic.id != planned {
+        let topic = topic.name().into();
+        return Err(ClientErrorKind::TopicRecreated { topic }.into());
+    }
     let mut by_leader = BTreeMap::<_, Vec<_>>::new();
     for partition in &topic.partitions {
         let index = partition.index;

@@ -1,7 +1,7 @@
 //! The errors of the API, with the codes of Confluent's REST Proxy.
 
 use hyper::StatusCode;
-use seedlog_client::error::ClientError;
+use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_core::api::{AclOperation, AclResourceType};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::proxy::Failure;
@@ -156,7 +156,10 @@ impl ApiError {
 
 impl From<ClientError> for ApiError {
     fn from(error: ClientError) -> ApiError {
-        let code = ApiError::kafka(error.code(), "", None).code;
+        let code = match error.kind {
+            ClientErrorKind::TopicRecreated { .. } => ApiError::WRONG_STATE,
+            _ => ApiError::kafka(error.code(), "", None).code,
+        };
         ApiError::new(code, error.to_string())
     }
 }

@@ -15,6 +15,7 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::StatusCode;
+use seedlog_base::config::suggest::closest;
 use seedlog_net::consumer::Isolation;
 use serde::de::DeserializeOwned;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -200,6 +201,22 @@ impl HttpRequest {
         {
             Some((name, _)) => Err(ApiError::invalid(format!(
                 "this route has no parameter {name}"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a parameter that is a slip for a known one. A read ignores any other, such as one that defeats a cache.
+    pub fn check_spelling(&self, known: &[&str]) -> Result<(), ApiError> {
+        let query = self.head.uri.query().unwrap_or_default();
+        let mut names = form_urlencoded::parse(query.as_bytes()).map(|it| it.0);
+        let of_other_routes = ["from", "to", "start", "end", "offset", "timestamp"];
+        let is_slip =
+            |name: &str| of_other_routes.contains(&name) || closest(name, known).is_some();
+        match names.find(|it| !known.contains(&&it[..]) && is_slip(it)) {
+            Some(name) => Err(ApiError::invalid(format!(
+                "this route has no parameter {name}; it takes {}",
+                known.join(", ")
             ))),
             None => Ok(()),
         }

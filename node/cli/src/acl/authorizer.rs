@@ -83,8 +83,20 @@ fn check_replacement(
         return Ok(());
     }
     check_super_users(&before.super_users, after, users, Login::of(client)).map_err(|why| {
-        CommandError::failed(format!("{why}; keep your own user in the list, or add --force if one of them has a certificate or a token"))
+        CommandError::failed(format!("{why}; keep your own user in the list, or run `seedlog acl super-users` with --force if one of them has a certificate or a token"))
     })
+}
+
+/// The checks of [`super_users`], for a new value of the config that lists them.
+pub fn check_super_users_config(client: &mut Client, value: &str) -> Result<(), CommandError> {
+    let names = value.split(';').map(str::trim).filter(|it| !it.is_empty());
+    let after = Vec::from_iter(names.map(String::from));
+    // Kafka has no such config, and a client without these rights is no superuser. The broker refuses both.
+    match (authorizer(client), users(client, None)) {
+        (Ok(Some(before)), Ok(users)) => check_replacement(client, &before, &after, &users, false),
+        (Err(error), _) | (_, Err(error)) if error.is_unreachable() => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 /// Replaces the superusers if a list is given, and prints them.

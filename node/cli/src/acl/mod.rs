@@ -1,6 +1,6 @@
 //! `seedlog acl`: adds, lists and deletes ACLs.
 
-mod authorizer;
+pub mod authorizer;
 mod flags;
 mod rows;
 

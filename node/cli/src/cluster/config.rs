@@ -5,14 +5,19 @@ use seedlog_base::config::suggest::closest;
 use seedlog_base::config::units::name_and_value;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::cluster;
+use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
     alter_configs, alter_resource, config_source, configs_in, configs_request, set_config,
 };
 use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::image::balancing::DECOMMISSIONING;
+use seedlog_core::image::{ThrottleKeys, SUPER_USERS};
 use serde_json::json;
 
 use super::model::cluster_config;
+use crate::acl::authorizer::check_super_users_config;
 use crate::error::CommandError;
 use crate::output::{print_json, print_rows, Output};
 
@@ -62,8 +67,34 @@ pub fn deletions(names: &[String]) -> Vec<ConfigChange> {
     names.iter().map(deletion).collect()
 }
 
-/// Refuses a name that is not among the `configs` of `owner`. A broker reports the deletion of any name as done.
-pub fn check_names(
+/// Refuses to delete a config that a resource does not have, because a broker reports that as done. A client that may not
+/// read the configs goes unchecked.
+pub fn check_deleted(
+    client: &mut Client,
+    resource_type: i8,
+    name: &str,
+    owner: &str,
+    deleted: &[String],
+) -> Result<(), CommandError> {
+    if deleted.is_empty() {
+        return Ok(());
+    }
+    let request = Request::DescribeConfigs(configs_request(resource_type, name));
+    match configs_in(client.call(&request)?, owner) {
+        Err(error) if is_denial(&error) => Ok(()),
+        configs => check_names(owner, &configs?, deleted),
+    }
+}
+
+fn is_denial(error: &ClientError) -> bool {
+    matches!(
+        error.code(),
+        ErrorCode::TopicAuthorizationFailed | ErrorCode::GroupAuthorizationFailed
+    )
+}
+
+/// Refuses a name that is not among the `configs` of `owner`.
+fn check_names(
     owner: &str,
     configs: &[DescribedConfig],
     names: &[String],
@@ -82,9 +113,19 @@ pub fn check_names(
 }
 
 /// Brokers list some configs only while they are set, so a mistyped name cannot be told from one that is not set.
-fn warn_of_unset(client: &mut Client, names: &[String]) -> Result<(), CommandError> {
+fn warn_of_unset(
+    client: &mut Client,
+    names: &[String],
+    node: Option<i32>,
+) -> Result<(), CommandError> {
     for name in names {
-        if cluster_config(client, name)?.is_none() {
+        if node.is_some() {
+            if ThrottleKeys::BOTH.iter().all(|it| it.rate != name) && name != DECOMMISSIONING {
+                report_error(&format!(
+                    "warning: {name} is no config that a single broker can have"
+                ));
+            }
+        } else if cluster_config(client, name)?.is_none() {
             report_error(&format!("warning: {name} is not set for the cluster; `seedlog cluster config get` shows what is"));
         }
     }
@@ -97,12 +138,13 @@ pub fn run(client: &mut Client, command: &Config, output: Output) -> Result<(), 
         Config::Get { names, node } => return get(client, names, *node, output),
         Config::Set { changes, node } => ("set", changes.clone(), node),
         Config::Reset { names, node } => {
-            if node.is_none() {
-                warn_of_unset(client, names)?;
-            }
+            warn_of_unset(client, names, *node)?;
             ("reset", deletions(names), node)
         }
     };
+    for it in changes.iter().filter(|it| it.name == SUPER_USERS) {
+        check_super_users_config(client, it.value.as_deref().unwrap_or_default())?;
+    }
     match node {
         Some(node) => alter_resource(client, RESOURCE_BROKER, &node.to_string(), changes.clone())?,
         None => alter_configs(client, &[None], &changes)?,

@@ -5,7 +5,7 @@ use seedlog_client::topics::{alter_resource, configs_in, configs_request};
 use seedlog_core::api::{ConfigChange, Request, RESOURCE_GROUP};
 use serde_json::json;
 
-use crate::cluster::config::{assignment, check_names, deletions, print_configs};
+use crate::cluster::config::{assignment, check_deleted, deletions, print_configs};
 use crate::error::CommandError;
 use crate::group::name::find_group;
 use crate::output::Output;
@@ -30,17 +30,12 @@ pub fn config(options: &Config, output: Output) -> Result<(), CommandError> {
     let client = &mut options.target.connect()?;
     let name = &find_group(client, &options.name)?;
     let changes = [options.changes.clone(), deletions(&options.unset)].concat();
-    if changes.is_empty() || !options.unset.is_empty() {
-        let (request, owner) = (
-            configs_request(RESOURCE_GROUP, name),
-            format!("group {name}"),
-        );
-        let configs = configs_in(client.call(&Request::DescribeConfigs(request))?, &owner)?;
-        if changes.is_empty() {
-            return print_configs(configs, output);
-        }
-        check_names(&owner, &configs, &options.unset)?;
+    let owner = format!("group {name}");
+    if changes.is_empty() {
+        let request = Request::DescribeConfigs(configs_request(RESOURCE_GROUP, name));
+        return print_configs(configs_in(client.call(&request)?, &owner)?, output);
     }
+    check_deleted(client, RESOURCE_GROUP, name, &owner, &options.unset)?;
     let names = Vec::from_iter(changes.iter().map(|it| it.name.clone()));
     alter_resource(client, RESOURCE_GROUP, name, changes)?;
     output.print_line(

@@ -2,12 +2,12 @@
 
 use clap::{ArgGroup, Args};
 use seedlog_base::config::units::name_and_value;
-use seedlog_client::topics::{alter_configs, create_partitions, topic_configs};
+use seedlog_client::topics::{alter_configs, create_partitions};
 use seedlog_core::api::*;
 use serde_json::json;
 
 use super::names;
-use crate::cluster::config::check_names;
+use crate::cluster::config::check_deleted;
 use crate::error::CommandError;
 use crate::output::Output;
 use crate::target::Target;
@@ -54,13 +54,13 @@ pub fn alter(options: &Alter, output: Output) -> Result<(), CommandError> {
     let client = &mut options.target.connect()?;
     let all = names::expand(client, &options.names)?;
     names::for_each(&all, |name| {
-        if !options.deleted.is_empty() {
-            check_names(
-                &format!("topic {name}"),
-                &topic_configs(client, name)?,
-                &options.deleted,
-            )?;
-        }
+        check_deleted(
+            client,
+            RESOURCE_TOPIC,
+            name,
+            &format!("topic {name}"),
+            &options.deleted,
+        )?;
         // This takes two requests. Validate the second one first, so that nothing has changed if either is refused.
         if let Some(total) = options.partitions {
             create_partitions(client, name, total, true)?;

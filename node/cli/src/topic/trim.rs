@@ -1,11 +1,12 @@
 //! `seedlog topic trim`: deletes a topic's records before a position.
 
 use clap::Args;
-use seedlog_client::error::{check_response, with_retries, ClientErrorKind};
+use seedlog_client::error::{check_response, with_retries};
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    delete_records_requests, describe_partitions, describe_topic, offsets, EARLIEST, LATEST,
+    check_trimmable, delete_records_requests, describe_partitions, describe_topic, offsets,
+    EARLIEST, LATEST,
 };
 use serde_json::{json, Value};
 
@@ -51,23 +52,14 @@ fn trim_one(
     output: Output,
 ) -> Result<(), CommandError> {
     let topic = describe_partitions(client, name, options.partition)?;
-    if topic.is_internal {
-        // The broker's own refusal calls the name invalid.
-        return Err(CommandError::failed(format!(
-            "topic {name} is internal, so it cannot be trimmed"
-        )));
-    }
+    check_trimmable(&topic).map_err(CommandError::Failed)?;
     let before = offsets(client, &topic, EARLIEST)?;
     let ends = offsets(client, &topic, LATEST)?;
     let after = options.to.offsets(client, &topic, &ends)?;
     if options.execute {
         with_retries(|| {
-            // The offsets mean nothing in a new topic of the same name.
             let now = describe_topic(client, name)?;
-            if now.id != topic.id {
-                return Err(ClientErrorKind::TopicRecreated { topic: name.into() }.into());
-            }
-            for (leader, request) in delete_records_requests(&now, &after, 30_000)? {
+            for (leader, request) in delete_records_requests(&now, topic.id, &after, 30_000)? {
                 check_response(&client.call_at(leader, &request)?, &format!("topic {name}"))?;
             }
             Ok(())

@@ -88,7 +88,7 @@ fn check_lockout(
         Ok(Some(it)) => it.super_users,
         // Kafka has its superusers in a file.
         Ok(None) => return Ok(()),
-        // This client is no superuser. If it may delete a password, it may also set one again.
+        // The broker refuses the deletion too, unless it is an older build.
         Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
             report_error("warning: without DESCRIBE_CONFIGS on the cluster, this command cannot tell whether the user is the last superuser");
             return Ok(());

@@ -131,7 +131,9 @@ impl Parser {
         if operands.len() == 1 {
             return self.operand(text, depth, false);
         }
-        let is_formal = operands.iter().any(|it| !it.follows_lower_case);
+        let is_formal = operands.iter().any(|it| {
+            !it.follows_lower_case || term::is_spaced_comparison(&text[it.range.clone()])
+        });
         let mut alternatives = Vec::new();
         for conjunction in operands.chunk_by(|_, next| next.operator == Operator::And) {
             let runs = conjunction.chunk_by(|_, next| !next.follows_lower_case);
@@ -162,7 +164,7 @@ impl Parser {
         Ok(whole.into_iter().fold(all, Expression::or))
     }
 
-    /// `is_formal` says that the operand stands beside `AND`, `OR`, `&&` or `||`. Whoever writes those may well mean
+    /// `is_formal` says that the operand stands beside a comparison, `AND`, `OR`, `&&` or `||`. Whoever writes those may well mean
     /// `NOT` and parentheses as operators before a plain word too.
     fn operand(&mut self, text: &str, depth: usize, is_formal: bool) -> Result<Term, String> {
         let text = text.trim();

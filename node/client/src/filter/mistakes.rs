@@ -11,6 +11,7 @@ const CONTAINS: &str = "~ finds a part of a field, as in name ~ ann";
 const FIELD: &str =
     "a comparison begins with one field, as in items[0].sku = A7 or \"dc:title\" = x";
 const JOIN: &str = "join comparisons with `and` or `or`, as in state = paid and total > 5";
+const END: &str = "only `and` or `or` may follow the value, as in total > 5 and state = paid";
 const LIST: &str = "compare each value, as in (state = paid or state = open)";
 const PARENTHESIS: &str = "a parenthesis lacks its partner, or `and` or `or` is missing beside it";
 
@@ -43,7 +44,14 @@ fn has_second_comparison(first: Shape) -> bool {
     let rest = end.map_or("", |it| &first.value[it..]);
     let rest = rest.trim_start_matches([' ', ',', ';', '&', '|']);
     // The value of `message ~ failed code=3` is a text.
-    Shape::of(rest).is_some_and(|it| !it.value.is_empty() && (it.is_spaced || !first.is_spaced))
+    let is_comparison = |text| {
+        Shape::of(text).is_some_and(|it| !it.value.is_empty() && (it.is_spaced || !first.is_spaced))
+    };
+    // A mistyped `and` may stand between the two.
+    let after_word = rest
+        .split_once(' ')
+        .filter(|_| first.is_spaced && first.sign != "~");
+    is_comparison(rest) || after_word.is_some_and(|it| is_comparison(it.1))
 }
 
 pub fn check_comparison(shape: Shape) -> Result<(), &'static str> {
@@ -69,6 +77,16 @@ pub fn check_comparison(shape: Shape) -> Result<(), &'static str> {
     refuse_if(
         is_regex || (has_longer_sign && after_signs.starts_with([' ', '\'', '"'])),
         SIGNS,
+    )?;
+    let begins_with_number = value
+        .split_once(' ')
+        .is_some_and(|it| Number::parse(it.0).is_some());
+    refuse_if(shape.is_ordering() && begins_with_number, END)?;
+    refuse_if(sign != "~" && value.len() > 1 && value.ends_with(';'), END)?;
+    let has_star = value.starts_with('*') || value.ends_with('*');
+    refuse_if(
+        has_star && value.contains(char::is_alphanumeric) && sign != "~",
+        CONTAINS,
     )?;
     refuse_if(field.starts_with("$..") || field.contains("[-"), FIELD)?;
     let is_reversed = Number::parse(field).is_some() && value.starts_with(char::is_alphabetic);
@@ -100,10 +118,9 @@ pub fn check_comparison(shape: Shape) -> Result<(), &'static str> {
 /// Checks for the operators that SQL and OData spell as words. Sentences have them too, so the value must fit.
 fn check_words(after_field: &str) -> Result<(), &'static str> {
     let rest = after_field.trim_start();
-    let rest = ["not ", "NOT "]
-        .iter()
-        .find_map(|it| rest.strip_prefix(it))
-        .unwrap_or(rest);
+    let negated = ["not ", "NOT "].iter().find_map(|it| rest.strip_prefix(it));
+    refuse_if(negated.is_some_and(|it| it.starts_with("= ")), SIGNS)?;
+    let rest = negated.unwrap_or(rest);
     let (word, value) = rest.split_at(rest.find(|it: char| !it.is_alphabetic()).unwrap_or(0));
     let value = value.trim_start();
     let (is_quoted, is_number) = (
@@ -124,6 +141,7 @@ fn check_words(after_field: &str) -> Result<(), &'static str> {
             "give both bounds, as in total >= 1 and total <= 5",
         ),
         "eq" | "ne" | "gt" | "ge" | "lt" | "le" => refuse_if(is_quoted || is_number, SIGNS),
+        "is" if is_quoted => Err(SIGNS),
         "is" => refuse_if(
             ["NULL", "NOT NULL"].contains(&value),
             "write state = null or state != null",
@@ -138,6 +156,7 @@ pub fn check_text(term: &str) -> Result<(), &'static str> {
     if !field.is_empty() && rest.starts_with(' ') {
         check_words(rest)?;
     }
+    refuse_if(term.starts_with('$') && term.contains("[?("), FIELD)?;
     let methods = [
         ".contains",
         ".includes",

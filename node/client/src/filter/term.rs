@@ -27,6 +27,10 @@ pub fn starts_comparison(text: &str) -> bool {
     Shape::of(text).is_some_and(|it| !it.value.is_empty())
 }
 
+pub fn is_spaced_comparison(text: &str) -> bool {
+    Shape::of(text.trim()).is_some_and(|it| it.is_spaced)
+}
+
 /// Whether the text is a field, a space and a sign. Base64 ends in a sign too, but has no space before it.
 pub fn lacks_value(text: &str) -> bool {
     Shape::of(text.trim_end()).is_some_and(|it| it.is_spaced && it.value.is_empty())
@@ -91,6 +95,13 @@ pub fn parse(term: &str) -> Result<Term, String> {
     let refused =
         |why| format!("cannot read `{term}`: {why}; to find it as a text, put it in quotes");
     let text = Expression::text(term);
+    // A record may hold SQL too.
+    let after_where = term
+        .split_once(' ')
+        .filter(|it| it.0.eq_ignore_ascii_case("where"));
+    if let Some((_, rest)) = after_where.filter(|it| starts_comparison(it.1)) {
+        return Ok(Term::Explicit(parse(rest)?.into_expression().or(text)));
+    }
     let Some(shape) = Shape::of(term) else {
         mistakes::check_text(term).map_err(refused)?;
         let words = Shape::of_words(term).filter(|it| mistakes::check_comparison(*it).is_ok());
@@ -104,6 +115,10 @@ pub fn parse(term: &str) -> Result<Term, String> {
         }
         // Base64 ends like this.
         "" => return Ok(Term::Plain(text)),
+        // `Ann <ann@example.org>` compares nothing.
+        value if shape.sign == "<" && value.ends_with('>') && !term.contains("< ") => {
+            return Ok(Term::Plain(text))
+        }
         _ => mistakes::check_comparison(shape).map_err(refused)?,
     }
     // Some formats quote their names, as in `"a" = "b"`.

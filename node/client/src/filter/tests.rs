@@ -186,6 +186,7 @@ fn the_usual_spellings_select_the_paid_order() {
         "by = 'O''Brien'",
         r"by = 'O\'Brien'",
         "total = 1,200.5",
+        "WHERE state = 'paid' AND total > 5",
     ] {
         assert!(matches(filter, paid), "{filter} must match");
         assert!(!matches(filter, open), "{filter} must not match");
@@ -215,6 +216,8 @@ fn plain_text_is_found_as_it_is_written() {
         "a -> b",
         "a=>b",
         "List<String>",
+        "Ann <ann@example.org>",
+        "WHERE id = 5",
         "<b> x </b>",
         "page=2&size=3",
         "retries=3 exceeded",
@@ -294,6 +297,14 @@ fn a_comparison_that_is_not_understood_gets_the_right_form() {
         ("state = paid or id = 1)", "parenthesis"),
         ("(id = 1) (id = 2)", "parenthesis"),
         ("id = 1 AND NOT timeout", "NOT \"timeout\""),
+        ("id = 1 and not timeout", "NOT \"timeout\""),
+        ("state != open adn total > 5", "join comparisons"),
+        ("total > 100 limit 10", "may follow the value"),
+        ("state = paid;", "may follow the value"),
+        ("state = pa*", "name ~ ann"),
+        ("state not = open", "total >= 5"),
+        ("state is 'paid'", "total >= 5"),
+        ("$[?(@.state=='paid')]", "one field"),
         ("id = 1 &&", "empty term"),
         (
             &format!("{}a = 1{}", "(".repeat(500), ")".repeat(500)),

@@ -166,7 +166,10 @@ async fn create(http: &HttpRequest, acls: &[AclBinding]) -> Result<Reply, ApiErr
     changed.map_err(needs_on_cluster(Alter))?;
     // The ACLs exist now, so a list that cannot be read only costs its warnings.
     let users = users::describe(http, None).await.unwrap_or_default();
-    let super_users = users::super_users(http).await.unwrap_or_default();
+    let super_users = authorizer(&http.client)
+        .await
+        .unwrap_or_default()
+        .super_users;
     let warnings = acl_warnings(acls, &users, &super_users, ADVICE);
     if warnings.is_empty() {
         return Ok(reply::no_content());

@@ -4,7 +4,7 @@ use seedlog_client::error::check_response;
 use seedlog_client::position::Position;
 use seedlog_client::response;
 use seedlog_client::topics::{
-    create_partitions_request, delete_records_requests, delete_topic_request,
+    check_trimmable, create_partitions_request, delete_records_requests, delete_topic_request,
 };
 use seedlog_core::api::AclOperation::{Alter, Create, Delete, Describe};
 use seedlog_core::api::*;
@@ -256,6 +256,8 @@ async fn trim(http: &HttpRequest, name: &str, body: &TrimBody) -> Result<Reply, 
             ))
         }
     };
+    let topic = client.topic(name, false).await?;
+    check_trimmable(&topic).map_err(ApiError::invalid)?;
     let planned = plan(client, name, &positions).await?;
     check_offsets(name, &positions, &planned)?;
     let after = planned
@@ -263,8 +265,8 @@ async fn trim(http: &HttpRequest, name: &str, body: &TrimBody) -> Result<Reply, 
         .map(|(index, it)| (*index, it.after))
         .collect();
     let send = async || {
-        let topic = client.topic(name, false).await?;
-        for (leader, request) in delete_records_requests(&topic, &after, TIMEOUT_MS)? {
+        let now = client.topic(name, false).await?;
+        for (leader, request) in delete_records_requests(&now, topic.id, &after, TIMEOUT_MS)? {
             let response = client.call_at(leader, request).await?;
             check_response(&response, &format!("topic {name}"))?;
         }

@@ -6,12 +6,10 @@ use seedlog_client::access::{upsertion, user_json, users_in};
 use seedlog_client::response;
 use seedlog_core::api::AclOperation::{Alter, Describe};
 use seedlog_core::api::*;
-use seedlog_core::principal::Identity;
 use seedlog_core::sasl::{Mechanism, ScramHash, ITERATIONS};
 use serde::Deserialize;
 
 use super::requests::{self, authorizer, change};
-use crate::client::{permits, Client};
 use crate::error::{needs_on_cluster, ApiError};
 use crate::http_request::HttpRequest;
 use crate::reply::{self, Reply};
@@ -43,21 +41,6 @@ pub async fn describe(
     Ok(users_in(response!(DescribeUserScramCredentials, response))?)
 }
 
-/// Reads the superusers with the broker's rights. Only a client with ALTER on the cluster may learn of the result.
-pub async fn super_users(http: &HttpRequest) -> Result<Vec<String>, ApiError> {
-    let broker = Client::new(http.client.brokers.clone(), Identity::BROKER);
-    Ok(authorizer(&broker).await?.super_users)
-}
-
-async fn may_alter_cluster(client: &Client) -> Result<bool, ApiError> {
-    let request = Request::DescribeCluster(DescribeClusterRequest {
-        operations: true,
-        ..Default::default()
-    });
-    let operations = response!(DescribeCluster, client.call(request).await?).operations;
-    Ok(permits(operations, Alter))
-}
-
 async fn check_lockout(
     http: &HttpRequest,
     deletions: &[CredentialDeletion],
@@ -66,15 +49,16 @@ async fn check_lockout(
         Some(Mechanism::Plain) => Login::Password(Mechanism::Plain),
         _ => Login::Passwordless(&http.client.identity.principal),
     };
-    let (super_users, users) = (super_users(http).await?, describe(http, None).await?);
-    match check_deletions(deletions, &super_users, &users, login) {
-        // The core refuses any other client, and logs the denial.
-        Err(why) if may_alter_cluster(&http.client).await? => Err(ApiError::new(
-            ApiError::WRONG_STATE,
-            format!("{why}; first give another superuser a password, or force the deletion"),
-        )),
-        _ => Ok(()),
-    }
+    let super_users = match authorizer(&http.client).await {
+        // The core refuses this client's deletion too, and logs that denial.
+        Err(error) if error.code == ApiError::FORBIDDEN => return Ok(()),
+        other => other?.super_users,
+    };
+    let users = describe(http, None).await?;
+    check_deletions(deletions, &super_users, &users, login).map_err(|why| {
+        let why = format!("{why}; first give another superuser a password, or force the deletion");
+        ApiError::new(ApiError::WRONG_STATE, why)
+    })
 }
 
 async fn send(

@@ -169,6 +169,15 @@ pub async fn page(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError> 
 
 /// Responds with the matches as JSON lines, one partition after the other.
 pub async fn stream(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError> {
+    http.check_spelling(&[
+        "filter",
+        "start",
+        "end",
+        "partitions",
+        "max_records",
+        "format",
+        "isolation",
+    ])?;
     http.client.isolation = http.isolation()?;
     let left = http
         .number("max_records")?

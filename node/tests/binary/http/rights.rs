@@ -208,6 +208,16 @@ fn the_last_login_of_a_superuser_goes_only_by_force() {
     );
     cluster.wait_until("auditor", "GET users", 200);
     cluster.fails("user rm admin", LAST);
+    let as_ops = format!("user rm admin {}", login_flag(&cluster.site, "ops"));
+    assert_fails(&cluster.broker, &as_ops, 1, LAST);
+    cluster.fails(
+        "cluster config set super.users=User:Admin",
+        "none of the new superusers",
+    );
+    cluster.fails(
+        "cluster config set super.users=User:a;User:b",
+        "`seedlog acl super-users`",
+    );
     let delete = |user, body| cluster.ask(user, "POST users:delete", body);
     delete("admin", json!({"name": "admin"})).fails(40903, LAST);
     delete("ops", json!({"name": "admin", "force": false})).fails(40903, LAST);
@@ -248,6 +258,23 @@ fn the_last_login_of_a_superuser_goes_only_by_force() {
         .to_string()
     };
     until(users, |it| it == r#"["auditor","ops"]"#);
+}
+
+#[test]
+fn a_config_is_deleted_without_the_right_to_list_the_names() {
+    let cluster = Cluster::start("rights-unset", &["ann"]);
+    cluster.run("admin", "topic create t");
+    cluster.run(
+        "admin",
+        "acl add --deny ann --topic t --group g --operation describe-configs",
+    );
+    cluster.run(
+        "admin",
+        "acl add --allow ann --topic t --group g --operation all",
+    );
+    cluster.wait_until("ann", "GET topics/t", 200);
+    cluster.run("ann", "topic alter t --delete-config retention.ms");
+    cluster.run("ann", "group config g --unset share.isolation.level");
 }
 
 #[test]

@@ -56,6 +56,16 @@ fn no_route_takes_a_time_for_an_offset() {
         let shift = json!({"consumer_group_id": "g", "shift": time, "validate_only": true});
         assert_eq!(web.post(&reset, shift).ok()["data"][0]["after"], 2);
     }
+    for path in ["records?from=1", "records?fliter=a", "events?start=1"] {
+        web.get(&format!("/topics/t/{path}"))
+            .fails(42206, "it takes filter");
+    }
+    web.get("/topics/t/records?_=17").ok();
+    web.post(
+        &trim.replace("/t/", "/__consumer_offsets/"),
+        json!({"to": "end"}),
+    )
+    .fails(42206, "is internal");
     assert!(run(&broker, "topic describe t").contains("start=0 end=2"));
     assert!(run(&broker, "group describe g").contains("committed=1"));
 }
