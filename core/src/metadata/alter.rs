@@ -7,129 +7,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::config_checks::{check_cluster, check_level, check_topic, entries, Set};
 use super::defaults::{with_fallbacks, MIN_ISR};
 use super::removal::check_decommission;
 use super::security::authorizer;
 use super::space::{doubled, invalid_config, invalid_request, split, Budget, Refusal};
 use crate::api::*;
-use crate::config::{check_batch_size, Config};
+use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
-use crate::image::balancing::{self, BALANCING_SINCE, DECOMMISSIONING};
-use crate::image::config_keys::{sets_ignored, Key, Kind, IGNORED_SINCE};
+use crate::image::balancing::{self, DECOMMISSIONING};
+use crate::image::config_keys::{Key, Kind};
 use crate::image::data_loss::{self, DATA_LOSS};
 use crate::image::group_config::GroupConfig;
-use crate::image::numeric_configs::NumericConfig;
 use crate::image::quote::Quote;
 use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use crate::image::state::Image;
-use crate::image::throttles::{is_rate, is_throttle, rate_of};
-use crate::image::topic_config::TopicConfig;
-use crate::image::{ShareConfig, SHARE_GROUPS_SINCE};
+use crate::image::throttles::is_rate;
+use crate::image::ShareConfig;
 use crate::principal::Principal;
 
-/// The configs that are set on a resource, by name.
-pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
-
 const FOR_ALL: &str = "this config can only be changed for all brokers: use an empty resource name (--entity-default)";
-
-/// Converts the configs to the entries of a record.
-pub(super) fn entries(set: &Set) -> Vec<ConfigEntry> {
-    set.iter()
-        .map(|(key, value)| ConfigEntry {
-            key: key.to_string(),
-            value: value.to_string(),
-        })
-        .collect()
-}
-
-/// Validates the configs of a topic as far as they do not depend on the cluster.
-pub(super) fn parse_topic(set: &Set) -> Result<TopicConfig, Refusal> {
-    let mut effective = TopicConfig::default();
-    for (name, value) in set {
-        effective.set_new(name, value).map_err(invalid_config)?;
-    }
-    TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid_config)?;
-    Ok(effective)
-}
-
-/// Validates the complete configs of a topic. Adds `cleanup.policy=compact` for a coordinator's topic, which needs it.
-pub(super) fn check_topic(
-    image: &Image,
-    config: &Config,
-    name: &str,
-    set: &mut Set,
-) -> Result<(), Refusal> {
-    if image.is_coordinator_topic(name) {
-        let policy = *set.entry("cleanup.policy").or_insert("compact");
-        if policy.trim() != "compact" || set.contains_key("flush.messages") {
-            return Err(invalid_config(format!(
-                "{name} must stay compacted, and synced before every acknowledgement"
-            )));
-        }
-    }
-    let effective = parse_topic(set)?;
-    if set.contains_key("max.message.bytes") {
-        let bytes = effective.max_message_bytes.unsigned_abs();
-        check_batch_size("max.message.bytes", bytes, config.journal_max_bytes)
-            .map_err(invalid_config)?;
-    }
-    Ok(())
-}
-
-/// Validates the configs that depend on the feature level: throttles, and others that older builds refuse.
-pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
-    for (name, value) in set {
-        let (since, checked) = match NumericConfig::named(name) {
-            Some(it) => (it.since, it.parse(name, value).map(drop)),
-            None if ShareConfig::has(name) => (SHARE_GROUPS_SINCE, Ok(())),
-            None if balancing::is_balancing(name) => {
-                (BALANCING_SINCE, balancing::check(name, value))
-            }
-            None if sets_ignored(name, value) => (IGNORED_SINCE, Ok(())),
-            None => continue,
-        };
-        if image.level() < since {
-            return Err(invalid_config(format!(
-                "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
-            )));
-        }
-        checked.map_err(invalid_config)?;
-    }
-    let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
-    throttles.try_for_each(|(name, value)| match image.level() {
-        ..2 => Err((
-            ErrorCode::UnsupportedVersion,
-            format!("{name} needs a higher feature level: run `seedlog cluster upgrade` first"),
-        )),
-        _ if is_rate(name) && rate_of(value).is_none() => {
-            Err(invalid_config(format!("{name} must be a number above 0")))
-        }
-        _ => Ok(()),
-    })
-}
-
-/// Returns the defaults for topics among the configs for all brokers, under the names that topics have for them.
-pub(super) fn defaults_for_topics<'a>(set: &Set<'a>) -> Result<Set<'a>, Refusal> {
-    let is_of_topics = |name| {
-        !is_rate(name) && !balancing::is_of_cluster(name) && NumericConfig::named(name).is_none()
-    };
-    let of_topics = set.iter().filter(|(name, _)| is_of_topics(name));
-    let of_topics = of_topics.map(|(name, value)| {
-        let why = match Key::of_broker(name) {
-            Some(key) => return Ok((key.name, *value)),
-            None if *name == DECOMMISSIONING => format!("{name} can only be set for one broker"),
-            None => format!("{} cannot be changed while the broker runs", Quote(name)),
-        };
-        Err(invalid_request(why))
-    });
-    of_topics.collect()
-}
-
-/// Validates the complete configs for all brokers.
-pub(super) fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
-    check_topic(image, config, "", &mut defaults_for_topics(set)?)
-}
 
 /// Validates the complete configs for one broker.
 fn check_broker(image: &Image, config: &Config, node: NodeId, set: &Set) -> Result<(), Refusal> {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::alter::{alter, as_changes, check_level, check_topic, entries, Set};
+use super::alter::{alter, as_changes};
+use super::config_checks::{check_level, check_topic, entries, Set};
 use super::describe::of_topic;
 use super::placement::{check_placeable, has_leader, is_assignment, place};
 use super::space::{

@@ -3,7 +3,9 @@
 //! They are part of that controller's first batch, so a crash leaves all of them or no cluster, and no client sees the
 //! cluster without them. From then on only AlterConfigs changes them. A broker whose values differ warns at its start.
 
-use super::alter::{check_cluster, check_level, defaults_for_topics, entries, parse_topic, Set};
+use super::config_checks::{
+    check_cluster, check_level, defaults_for_topics, entries, parse_topic, Set,
+};
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::image::balancing::{AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_DELAY_MS_DEFAULT};

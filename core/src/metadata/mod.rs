@@ -6,6 +6,7 @@
 
 mod alter;
 pub(crate) mod brokers;
+mod config_checks;
 mod controller;
 mod decide;
 mod defaults;
