@@ -130,7 +130,9 @@ def upgrade_for_good(rollout: Rollout) -> None:
     wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
     rollout.commit()
     assert (why := rollout.lengthen_session()) is None, why
-    for level, obstacle in (TRANSACTIONS_SINCE - 1, "transaction"), (TRANSACTIONS_SINCE, SESSION):
+    # A refusal names one obstacle, and a share group comes before a config.
+    newer = "share groups" if rollout.worked else SESSION
+    for level, obstacle in (TRANSACTIONS_SINCE - 1, "transaction"), (TRANSACTIONS_SINCE, newer):
         refused = rollout.seedlog(f"cluster downgrade --to {level}")
         assert refused.returncode != 0 and obstacle in refused.stderr, refused
     rollout.drain_queue()

@@ -82,7 +82,8 @@ class Model:
             file.writes.append((event, "data", at, written(event)))
             self.positions[event.fd] = at + len(written(event))
         elif name == "fallocate":
-            file.writes.append((event, "extend", event.tail(1), b""))
+            if b"FALLOC_FL_KEEP_SIZE" not in event.args:
+                file.writes.append((event, "extend", event.tail(1), b""))
         elif name == "ftruncate":
             file.writes.append((event, "cut", event.tail(1), b""))
         else:
