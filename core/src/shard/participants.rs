@@ -10,13 +10,20 @@ use crate::contract::{Effects, TransactionEvent};
 use crate::error_code::ErrorCode;
 use crate::group::Command;
 use crate::ids::{Caller, PartitionId, ProducerIdAndEpoch};
-use crate::partition::Watermark;
+use crate::partition::{Replica, Watermark};
 use crate::requests::{send_coordinator_response, unverified_error, Batch, Requester, Unverified};
 use crate::time::Now;
 use crate::transaction::{Opening, Released, Write};
 
 fn producer_of(header: BatchHeader) -> ProducerIdAndEpoch {
     ProducerIdAndEpoch::new(header.producer_id, header.producer_epoch)
+}
+
+fn hanging_aborted(replica: &Replica, marker: Marker) -> TransactionEvent {
+    TransactionEvent::HangingAborted {
+        dir: replica.log().dir().into(),
+        producer_id: marker.producer_id,
+    }
 }
 
 impl Shard {
@@ -131,10 +138,7 @@ impl Shard {
             Opening::Allowed => true,
             Opening::Refused => false,
             Opening::AfterAbort(marker) => {
-                let event = TransactionEvent::HangingAborted {
-                    dir: replica.log().dir().into(),
-                    producer_id: producer.id,
-                };
+                let event = hanging_aborted(replica, marker);
                 let Ok(until) = self.append_marker(now, id, marker, out) else {
                     return false;
                 };
@@ -159,8 +163,16 @@ impl Shard {
         let new = self
             .participants
             .receive_marker(turn, from, &marker, replica);
-        if let Some(Ok(until)) = new.map(|it| self.append_marker(now, marker.id, it, out)) {
-            self.participants.marker_appended(from, marker, until);
+        let Some(new) = new else {
+            return;
+        };
+        let aborted = (marker.is_commit && !new.is_commit).then(|| hanging_aborted(replica, new));
+        let Ok(until) = self.append_marker(now, marker.id, new, out) else {
+            return;
+        };
+        self.participants.marker_appended(from, marker, until);
+        if let Some(event) = aborted {
+            self.participants.report_on_commit(marker.id, until, event);
         }
     }
 

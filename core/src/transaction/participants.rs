@@ -100,8 +100,8 @@ impl<T> Participants<T> {
         self.verifier.receive(turn, response)
     }
 
-    /// Takes a coordinator's marker, and returns it if it is to be appended. [`Participants::marker_appended`] follows
-    /// if that succeeds.
+    /// Takes a coordinator's marker, and returns the marker to append: an abort, if a commit meets a hanging
+    /// transaction. [`Participants::marker_appended`] follows if the append succeeds.
     pub fn receive_marker(
         &mut self,
         turn: &mut Turn,
@@ -131,10 +131,13 @@ impl<T> Participants<T> {
             return None;
         }
         planted!(turn, RepeatedMarkerRefused => open?);
+        // A commit raises the epoch by one at most. An unclean election has lost the marker of anything older.
+        let is_hanging =
+            open.is_some_and(|it| it.producer_epoch < marker.producer_epoch.saturating_sub(1));
         Some(Marker {
             producer_id: marker.producer_id,
             producer_epoch: marker.producer_epoch,
-            is_commit: marker.is_commit,
+            is_commit: marker.is_commit && !is_hanging,
             coordinator_epoch: marker.position.epoch,
         })
     }

@@ -341,3 +341,36 @@ fn a_transaction_that_an_unclean_election_has_left_hanging_is_found_and_aborted(
     drop((two, three));
     fs::remove_dir_all(&data).expect("removed");
 }
+
+#[test]
+fn a_later_commit_does_not_commit_a_transaction_whose_abort_an_unclean_election_has_lost() {
+    let data = scratch_dir("txn-lost-abort");
+    let [mut one, mut two, three] = [1, 2, 3].map(|id| racked(&data, 8360, id)).map(ready);
+    for (topic, replicas) in [("t", "1,2"), (TRANSACTIONS_TOPIC, "3")] {
+        run(
+            &three,
+            &format!("topic create {topic} --partitions 1 --config min.insync.replicas=1"),
+        );
+        run(
+            &three,
+            &format!("cluster reassign {topic} --replicas {replicas} --wait"),
+        );
+    }
+    let mut aborted = Import::begin(&three, "x", "aborted");
+    aborted.process.kill().expect("killed");
+    aborted.end();
+    stop(&mut two, "-KILL");
+    wait_for_output(&three, "cluster status --why t", "isr=1\n");
+    let lost = Import::begin(&three, "x", "lost");
+    stop(&mut one, "-KILL");
+    let two = ready(racked(&data, 8360, 2));
+    wait_for_output(&three, "cluster status --why t", "t/0 has no leader");
+    assert_eq!(lost.end().0, Some(0));
+
+    succeeds(&three, "cluster elect t/0 --unclean");
+    wait_for_output(&three, "txn describe x", "CompleteCommit");
+    client_with(&three, &words("produce t"), b"after");
+    assert_eq!(committed(&two, ""), "after\n");
+    drop((two, three));
+    fs::remove_dir_all(&data).expect("removed");
+}
