@@ -32,7 +32,7 @@ RULES_IN_WORDS = re.compile("|".join([
     "INVALID_(CONFIG|PARTITIONS|REPLICATION_FACTOR|REPLICA_ASSIGNMENT|REQUEST|GROUP_ID|TOPIC_EXCEPTION)",
     "UNACCEPTABLE_CREDENTIAL|DUPLICATE_RESOURCE",
     "expected start, end, an offset",
-    "the filter has|a comparison needs a value",
+    "^filter: |the filter has|a comparison needs a value",
     "give exactly one of|give either offsets|partition_id needs topic_name|offsets name their own",
     "a user name must|without User:|the password (is|must)|principal must name one user",
     "a quota is a whole number",
