@@ -364,7 +364,7 @@ fn a_later_commit_does_not_commit_a_transaction_whose_abort_an_unclean_election_
     let lost = Import::begin(&three, "x", "lost");
     stop(&mut one, "-KILL");
     let two = ready(racked(&data, 8360, 2));
-    wait_for_output(&three, "cluster status --why t", "t/0 has no leader");
+    wait_for_output(&three, "cluster status --why t", "start broker 1");
     assert_eq!(lost.end().0, Some(0));
 
     succeeds(&three, "cluster elect t/0 --unclean");
