@@ -521,11 +521,17 @@ impl World {
 
     /// Checks that each replica's high watermark, synced end and log end all equal the committed end.
     fn check_converged(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
-        let end = if self.monitor.lossy.contains(&id) {
+        let commits = self.monitor.commits.get(&id);
+        // After a recovery, a stale survivor may have opened its log of a partition that had moved away. That log is void.
+        let mut removed = commits.into_iter().flat_map(|it| &it.wiped);
+        let state = self.monitor.newest().partition(id);
+        let has_void_log = state.is_some_and(|it| it.loss.is_some())
+            && removed.any(|(node, _)| !nodes.contains(&NodeId(*node as i32)));
+        let end = if has_void_log || self.monitor.lossy.contains(&id) {
             self.replica(nodes[0], id)
                 .map_or(0, Replica::high_watermark)
         } else {
-            self.monitor.commits.get(&id).map_or(0, |it| it.end)
+            commits.map_or(0, |it| it.end)
         };
         for node in nodes {
             let ends = self
