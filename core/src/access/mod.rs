@@ -5,6 +5,7 @@
 //! hidden topic and an absent one get the same response. `docs/security.md` has the table of rights.
 
 mod cluster;
+mod dead_letters;
 mod granted;
 mod groups;
 mod partitions;
@@ -13,6 +14,7 @@ mod share_groups;
 mod topics;
 mod transactions;
 
+pub use dead_letters::with_setter;
 pub use granted::Granted;
 pub use rights::Rights;
 use rights::{Guarded, Verdict, REFUSED};

@@ -227,6 +227,14 @@ impl<'a> Rights<'a> {
         self.require(operation, AclResourceType::Topic, topic)
     }
 
+    /// Checks the right to create this topic, which the cluster's right includes.
+    pub(super) fn require_creation(&mut self, topic: &str) -> Result<(), ErrorCode> {
+        if self.has_on_cluster(AclOperation::Create) {
+            return Ok(());
+        }
+        self.require_on_name(AclOperation::Create, topic)
+    }
+
     /// Checks a right on a topic that is given by name or by id. An unknown id fails here, because another shard may
     /// know it already.
     pub(super) fn require_on_topic(

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::dead_letters::withhold_copies;
 use super::groups::check_subscription;
 use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
 use crate::api::AclOperation::{Delete, Describe, Read};
@@ -78,6 +79,7 @@ fn check_topics(
 #[derive(Clone, Debug)]
 pub struct CheckedFetch {
     group: String,
+    takes_dead_letters: bool,
     refused: Vec<(ShareTopic, ErrorCode)>,
 }
 
@@ -90,12 +92,22 @@ impl Guarded for ShareFetchRequest {
             return Verdict::Refuse(ErrorCode::ClusterAuthorizationFailed);
         }
         let group = self.group_id.clone().unwrap_or_default();
-        check_topics(&self.group_id, &mut self.topics, rights)
-            .map(|refused| CheckedFetch { group, refused }.into())
+        let is_stale = !rights.is_current() && !planted!(rights, WithheldRecordsSpendAttempts);
+        let partitions = self.topics.iter_mut().flat_map(|it| &mut it.partitions);
+        partitions.for_each(|it| it.has_stale_rights = is_stale);
+        let takes_dead_letters = self.takes_dead_letters;
+        check_topics(&self.group_id, &mut self.topics, rights).map(|refused| {
+            CheckedFetch {
+                group,
+                takes_dead_letters,
+                refused,
+            }
+            .into()
+        })
     }
 
-    /// Authorizes the records again, because the fetch may have been parked for a long time. Withheld records stay locked
-    /// until they time out.
+    /// Authorizes the records again, because the fetch may have been parked for a long time. Their queues take withheld
+    /// records back.
     fn filter(response: &mut ShareFetchResponse, kept: Self::Kept, rights: &Rights) {
         let authorizer = rights.authorizer();
         for topic in response
@@ -111,6 +123,10 @@ impl Guarded for ShareFetchRequest {
                 // The next fetch gets the group's error.
                 Some(_) if !authorizer.permits(Read, Group, &kept.group) => ErrorCode::None,
                 Some(_) if !rights.is_current() => ErrorCode::NotLeaderOrFollower,
+                Some(it) if kept.takes_dead_letters => {
+                    withhold_copies(rights, &kept.group, it.name(), &mut topic.partitions);
+                    continue;
+                }
                 Some(_) => continue,
             };
             for it in topic

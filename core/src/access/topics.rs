@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use super::dead_letters::check_dead_letter_topic;
 use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
-use crate::api::AclOperation::{
-    self, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs,
-};
+use crate::api::AclOperation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::image::{fold_name, AUTHORIZER_MODE, SUPER_USERS};
@@ -18,14 +17,6 @@ pub enum Described {
     All,
     /// The refusals of named topics.
     Named(Vec<TopicMetadata>),
-}
-
-fn require_creation(rights: &mut Rights, name: &str) -> Result<(), ErrorCode> {
-    if rights.has_on_cluster(Create) {
-        Ok(())
-    } else {
-        rights.require_on_name(Create, name)
-    }
 }
 
 impl Guarded for MetadataRequest {
@@ -56,7 +47,7 @@ impl Guarded for MetadataRequest {
                 && image.named(name).is_none()
                 && decide_name(name).is_ok()
             {
-                outcome = require_creation(rights, name);
+                outcome = rights.require_creation(name);
             }
             Some(TopicMetadata {
                 error: outcome.err()?,
@@ -137,7 +128,7 @@ impl Guarded for CreateTopicsRequest {
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         Verdict::each(&mut self.topics, |it| {
-            Some(it.refused(require_creation(rights, &it.name).err()?, REFUSED))
+            Some(it.refused(rights.require_creation(&it.name).err()?, REFUSED))
         })
     }
 
@@ -240,12 +231,16 @@ fn config_error(
     outcome.err()
 }
 
-fn unaltered(rights: &mut Rights, resource_type: i8, name: &str) -> Option<ResourceAltered> {
+fn unaltered(rights: &mut Rights, changes: &ConfigChanges) -> Option<ResourceAltered> {
+    let (resource_type, name) = (changes.resource_type, &changes.resource_name);
+    let refused = config_error(rights, AlterConfigs, resource_type, name);
+    let refused = refused.map(|error| (error, REFUSED.into()));
+    let (error, why) = refused.or_else(|| check_dead_letter_topic(rights, changes).err())?;
     Some(ResourceAltered {
-        error: config_error(rights, AlterConfigs, resource_type, name)?,
-        error_message: Some(REFUSED.into()),
+        error,
+        error_message: Some(why),
         resource_type,
-        resource_name: name.into(),
+        resource_name: name.clone(),
     })
 }
 
@@ -285,7 +280,7 @@ impl Guarded for AlterConfigsRequest {
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         Verdict::each(&mut self.resources, |it| {
-            unaltered(rights, it.resource_type, &it.resource_name)
+            unaltered(rights, &it.as_changes())
         })
     }
 
@@ -298,9 +293,7 @@ impl Guarded for IncrementalAlterConfigsRequest {
     type Kept = Vec<ResourceAltered>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
-        Verdict::each(&mut self.resources, |it| {
-            unaltered(rights, it.resource_type, &it.resource_name)
-        })
+        Verdict::each(&mut self.resources, |it| unaltered(rights, it))
     }
 
     fn filter(response: &mut IncrementalAlterConfigsResponse, kept: Self::Kept, _: &Rights) {

@@ -261,3 +261,19 @@ schema! {
         resource_type: i8 = RESOURCE_CLIENT_METRICS, since(1);
     }
 }
+
+impl ConfigReplacement {
+    /// Converts the resource to incremental changes, with a SET for each of its configs.
+    pub(crate) fn as_changes(&self) -> ConfigChanges {
+        let set = |it: &NewConfig| ConfigChange {
+            name: it.name.clone(),
+            operation: OPERATION_SET,
+            value: it.value.clone(),
+        };
+        ConfigChanges {
+            resource_type: self.resource_type,
+            resource_name: self.resource_name.clone(),
+            configs: self.configs.iter().map(set).collect(),
+        }
+    }
+}

@@ -55,6 +55,9 @@ schema! {
         is_renew_ack: bool, since(2);
         /// The acknowledgements.
         topics: Vec<ShareTopic>;
+        /// Seedlog's own, for a client that passes records on to workers. From 0 on, no worker has got the records that
+        /// the request releases, so their attempts do not count. They come again after so many ms, or a lock duration.
+        undelivered_delay_ms: i32 = -1, tag(OWN_TAG);
     }
 
     /// Some partitions of one topic, in a ShareFetch or a ShareAcknowledge.
@@ -77,6 +80,8 @@ schema! {
         local is_fetched: bool;
         /// Whether this request has added the partition to its session. The gateway sets it.
         local is_added: bool;
+        /// Whether the broker may have missed a change of the ACLs, and so must deliver nothing. The check of rights sets it.
+        local has_stale_rights: bool;
     }
 
     /// The acknowledgements of consecutive offsets.

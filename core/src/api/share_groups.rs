@@ -3,6 +3,7 @@
 use super::consumer::{Assigned, DescribedAssignment};
 use super::coordinator::Client;
 use super::metadata::OPERATIONS_OMITTED;
+use crate::codec::OWN_TAG;
 use crate::error_code::ErrorCode;
 use crate::schema;
 
@@ -20,6 +21,9 @@ schema! {
         rack_id: Option<String>;
         /// The topics that the member subscribes to.
         topic_names: Option<Vec<String>>, kafka("subscribed_topic_names");
+        /// Seedlog's own: the member fetches for clients without a membership, from any partition. It gets no assignment,
+        /// is not described, and leaves the group empty.
+        is_proxy: bool, tag(OWN_TAG);
         /// The client that sent the request.
         local client: Box<Client>;
     }

@@ -22,6 +22,8 @@ schema! {
         group_id: String;
         /// The partitions; null for all that the group has a queue for.
         topics: Option<Vec<ShareTopicQuery>>;
+        /// Seedlog's own: whether the response lists open offsets. Only a request for one group and its lag gets them.
+        wants_open_offsets: bool, tag(OWN_TAG);
     }
 
     /// Some partitions of one topic.
@@ -86,6 +88,32 @@ schema! {
         end_offset: i64 = -1, tag(OWN_TAG + 1);
         /// Seedlog's own: whether some open offsets wait to be written to the group's dead letter topic.
         has_dead_letters: bool, tag(OWN_TAG + 2);
+        /// Seedlog's own: the lowest open offsets, if the request wants them.
+        open_offsets: Vec<OpenOffsets>, tag(OWN_TAG + 3);
+    }
+
+    /// Consecutive open offsets of a queue in the same state. This is a Seedlog extension.
+    #[non_exhaustive]
+    pub struct OpenOffsets {
+        /// The first offset.
+        first_offset: i64;
+        /// The last offset.
+        last_offset: i64;
+        /// How often each has been delivered.
+        delivery_count: i16;
+        /// Whether they wait to be written to the group's dead letter topic.
+        is_dead_letter: bool;
+        /// The member that holds their lock; null if none does.
+        member_id: Option<String>;
+        /// The time until their lock ends, or without one their backoff, in ms; 0 if they have neither.
+        remaining_ms: i64;
+    }
+}
+
+impl OpenOffsets {
+    /// Returns the most ranges that a description lists for each of so many queues. All of them fit in a datagram.
+    pub(crate) fn listed_for(queues: usize) -> usize {
+        (2_000 / queues.max(1)).clamp(1, 100)
     }
 }
 

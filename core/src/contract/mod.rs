@@ -20,11 +20,11 @@ pub use halt::{DiskAction, HaltCause, LOCAL_STORE, OTHER_VOTERS};
 pub use login::{
     Audit, AuditEvent, Denial, LoginCheck, LoginJob, LoginResult, Origin, TokenClaims,
 };
-pub use queues::QueueReport;
 pub(crate) use queues::{
-    Acknowledgements, DeadLetter, LogBounds, OpenRange, QueueDatagram, QueueFetch, QueueRequest,
-    QueueSave, QueueSaved, QueueValue, Worker,
+    Acknowledgements, DeadLetter, LogBounds, OpenRange, QueueDatagram, QueueDescription,
+    QueueFetch, QueueRequest, QueueSave, QueueSaved, QueueValue, Worker,
 };
+pub use queues::{Discarded, QueueReport};
 pub use report::{JournalReport, PeerReport, QuorumReport};
 pub(crate) use shard_message::{Internal, SessionRequest, ShardParts};
 pub use shard_message::{

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::api::AcknowledgeType;
+use crate::api::{AcknowledgeType, OpenOffsets};
 use crate::batch::{get_varint, put_varint};
 use crate::codec::{Malformed, Reader, Type, Wire, Writer};
 use crate::ids::{ConnId, PartitionId, Uuid};
@@ -35,6 +35,17 @@ impl OpenRange {
         (self.offsets.end, self.count, self.dead_letter)
             == (next.offsets.start, next.count, next.dead_letter)
     }
+
+    /// Describes the range for an operator, as far as it is stored.
+    pub fn describe(&self) -> OpenOffsets {
+        OpenOffsets {
+            first_offset: self.offsets.start,
+            last_offset: self.offsets.end - 1,
+            delivery_count: self.count,
+            is_dead_letter: self.dead_letter.is_some(),
+            ..OpenOffsets::default()
+        }
+    }
 }
 
 schema! {
@@ -51,6 +62,8 @@ schema! {
         /// Three varints for each open range: its distance from the previous one, its length, and its count times 4
         /// plus its [`DeadLetter`].
         open: Bytes;
+        /// The number of partitions that the topic had when the group began on it; 0 if unknown. The coordinator sets it.
+        partitions: u32, tag(0);
     }
 }
 
@@ -109,6 +122,18 @@ schema! {
         bounds_wanted: Vec<LogBounds>;
         /// Their leader's response.
         bounds: Vec<LogBounds>;
+        /// With `bounds_wanted`: the group whose open offsets the gateway needs too.
+        group: Option<String>, tag(0);
+        /// With `bounds`: those queues of that group that the leader has in memory.
+        descriptions: Vec<QueueDescription>, tag(1);
+    }
+
+    /// The open offsets of a queue, with their holders.
+    pub(crate) struct QueueDescription {
+        /// The partition.
+        id: PartitionId { topic: Uuid; index: u32; }
+        /// The lowest ranges.
+        ranges: Vec<OpenOffsets>;
     }
 
     /// A compare-and-swap of one queue's value.
@@ -137,6 +162,8 @@ schema! {
         version: u64;
         /// The stored value, unless the leader has it.
         value: Option<QueueValue>;
+        /// Without a stored value: whether the partition was added after the group had begun on its topic.
+        is_added: bool, tag(0);
     }
 
     /// The offsets that consumers can read in one partition.
@@ -203,13 +230,19 @@ pub(crate) type Acknowledgements = Vec<(Range<i64>, AcknowledgeType)>;
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) enum QueueRequest {
     /// The response is that of a ShareAcknowledge.
-    Acknowledge(Vec<(PartitionId, Acknowledgements)>),
-    /// The response is that of a ShareFetch.
+    Acknowledge {
+        parts: Vec<(PartitionId, Acknowledgements)>,
+        /// See [`crate::api::ShareAcknowledgeRequest::undelivered_delay_ms`].
+        undelivered_delay_ms: Option<u64>,
+    },
+    /// The response is that of a ShareFetch. If it has records, the gateway must send [`QueueRequest::Delivered`].
     Fetch(QueueFetch),
+    /// The records of these partitions have left for the worker, and the fetch's others never will. There is no response.
+    Delivered(Vec<PartitionId>),
     /// Releases the locks that the member has got on this connection. There is no response.
     CloseConnection,
     /// Releases all locks of the member. There is no response.
-    CloseSession,
+    CloseSession { undelivered_delay_ms: Option<u64> },
 }
 
 /// One round of a ShareFetch on one shard.
@@ -217,6 +250,8 @@ pub(crate) enum QueueRequest {
 pub(crate) struct QueueFetch {
     /// The partitions in the order in which they are tried. Each says whether its session has just added it.
     pub partitions: Vec<(PartitionId, bool)>,
+    /// The number of partitions that the fetch waits for on all shards.
+    pub all_partitions: u32,
     pub max_records: u64,
     pub max_bytes: usize,
     /// The fetch takes a part of a batch rather than exceed `max_records`.
@@ -248,6 +283,8 @@ pub struct QueueReport {
     pub timed_out: u64,
     /// Given up at the delivery limit.
     pub exhausted: u64,
+    /// Rejected or at the delivery limit, and done without a dead letter.
+    pub discarded: u64,
     /// Removed from the log before they were done.
     pub deleted: u64,
     /// Written to a dead letter topic.
@@ -256,4 +293,22 @@ pub struct QueueReport {
     pub saves: u64,
     /// The time that those saves took, in ns.
     pub save_nanos: u64,
+}
+
+/// Records of one queue that a share group has given up without a dead letter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Discarded {
+    /// The group id.
+    pub group: String,
+    /// The topic's name; empty if the topic is deleted.
+    pub topic: String,
+    /// The partition.
+    pub partition: PartitionId,
+    /// The smallest range that has all of the records.
+    pub offsets: Range<i64>,
+    /// Their number.
+    pub records: u64,
+    /// Whether a member has rejected them. Otherwise they have reached the delivery limit.
+    pub is_rejected: bool,
 }

@@ -311,7 +311,8 @@ impl Ring {
     /// The consecutive free pages at the head, and those at the ring's start.
     pub fn free_runs(&self) -> (u64, u64) {
         let Some(oldest) = self.live.front() else {
-            return (self.capacity - FIRST_PAGE, 0);
+            // A ring has no pages until it is opened.
+            return (self.capacity.saturating_sub(FIRST_PAGE), 0);
         };
         // One page stays free so that a full ring is never taken for an empty one.
         if self.next_page > oldest.page {

@@ -14,7 +14,7 @@ mod recent;
 mod request;
 mod share;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use connection::state::{is_produce, Connection};
@@ -24,7 +24,7 @@ use fetch::session_cache::SessionCache;
 use quotas::buckets::Buckets;
 use recent::RecentSet;
 use request::in_flight::InFlight;
-use share::sessions::ShareSession;
+use share::sessions::ShareSessions;
 
 use crate::config::ClientListener;
 use crate::dense::DenseMap;
@@ -48,7 +48,7 @@ pub(crate) struct Gateway {
     next_token: u64,
     purgatory: Purgatory,
     sessions: SessionCache,
-    share_sessions: BTreeMap<ConnId, ShareSession>,
+    share_sessions: ShareSessions,
     shedding: Shedding,
     /// The ids of this shard's block that are not issued yet.
     producer_ids: Range<i64>,
@@ -119,7 +119,7 @@ impl Gateway {
             next_token: 0,
             purgatory: Purgatory::default(),
             sessions: SessionCache::default(),
-            share_sessions: BTreeMap::new(),
+            share_sessions: ShareSessions::default(),
             shedding: Shedding::default(),
             producer_ids: 0..0,
             listeners,
@@ -224,7 +224,7 @@ impl Gateway {
                 "sessions of no connection",
                 sessions
                     .connections()
-                    .chain(share_sessions.keys())
+                    .chain(share_sessions.connections())
                     .filter(has_ended)
                     .count(),
             ),

@@ -116,6 +116,22 @@ pub(crate) fn sets_ignored(name: &str, value: &str) -> bool {
 }
 
 impl Key {
+    /// A config whose default no broker config overrides.
+    pub(crate) const fn new(
+        name: &'static str,
+        kind: Kind,
+        default: &'static str,
+        documentation: &'static str,
+    ) -> Key {
+        Key {
+            name,
+            kind,
+            default,
+            on_broker: "",
+            documentation,
+        }
+    }
+
     /// The topic config of this name.
     pub fn of_topic(name: &str) -> Option<&'static Key> {
         KEYS.iter().find(|key| key.name == name)

@@ -7,6 +7,7 @@ pub(crate) mod acls;
 pub mod balancing;
 pub(crate) mod config_keys;
 pub(crate) mod data_loss;
+pub(crate) mod dead_letters;
 pub(crate) mod group_config;
 mod internal_topics;
 pub(crate) mod numeric_configs;
@@ -22,6 +23,7 @@ pub(crate) mod throttles;
 pub(crate) mod topic_config;
 
 pub use config_keys::{broker_name_of, LISTED_CONFIGS};
+pub use dead_letters::DeadLetterConfig;
 pub use group_config::GroupConfig;
 pub(crate) use internal_topics::is_internal;
 pub use internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -39,7 +41,6 @@ pub use security_records::{
     AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SaltKeyRecord,
     SECURITY_SINCE,
 };
-pub use share_config::DeadLetterConfig;
 pub(crate) use share_config::ShareConfig;
 pub use state::{fold_name, Image, Topic};
 pub use throttles::ThrottleKeys;

@@ -2,7 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use super::record::{value_of, ConfigEntry, SHARE_GROUPS_SINCE};
+use super::dead_letters;
+use super::record::{value_of, ConfigEntry, BACKOFF_SINCE, SHARE_GROUPS_SINCE};
 use crate::config::number;
 
 /// The feature level from which the metadata may hold the two timeouts.
@@ -10,6 +11,7 @@ const TIMEOUTS_SINCE: i16 = 6;
 /// The longest value of either timeout. Writes can wait that long for a broker that has failed.
 const TIMEOUT_MAX_MS: u64 = 600_000;
 const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// The definition of one of these configs.
 #[derive(Debug)]
@@ -52,6 +54,10 @@ configs! {
         "How long a member of a share group has to acknowledge a record.";
     SHARE_SESSION = "group.share.session.timeout.ms", 45_000, 1_000..=HOUR_MS, SHARE_GROUPS_SINCE,
         "A member of a share group is removed after so long without a heartbeat.";
+    SHARE_BACKOFF = "group.share.retry.backoff.ms", 0, 0..=DAY_MS, BACKOFF_SINCE,
+        "A record of a share group comes again so long after its first failed attempt. Each further one doubles the time.";
+    SHARE_BACKOFF_MAX = "group.share.retry.backoff.max.ms", HOUR_MS, 0..=DAY_MS, BACKOFF_SINCE,
+        "The bound up to which the backoff of a share group's record doubles.";
     SHARE_MAX_SIZE = "group.share.max.size", 200, 1..=1_000, SHARE_GROUPS_SINCE,
         "The most members of a share group.";
     QUEUE_BYTES = "max.queue.bytes", 128 << 20, 1 << 10..=1 << 40, SHARE_GROUPS_SINCE,
@@ -77,5 +83,5 @@ impl NumericConfig {
 
 /// Whether this config is set only for the whole cluster, and not at a broker's start.
 pub fn is_cluster_config(name: &str) -> bool {
-    NumericConfig::named(name).is_some()
+    NumericConfig::named(name).is_some() || dead_letters::cluster_key(name).is_some()
 }

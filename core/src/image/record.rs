@@ -18,7 +18,9 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build supports. docs/upgrades.md describes each level.
-pub const LEVEL: i16 = 7;
+pub const LEVEL: i16 = 8;
+/// The level from which the metadata may hold the backoff of share groups, and all configs of KIP-1191.
+pub(crate) const BACKOFF_SINCE: i16 = 8;
 /// The level from which the cluster serves share groups.
 pub const SHARE_GROUPS_SINCE: i16 = 7;
 /// The level from which the cluster serves transactions.
@@ -29,7 +31,7 @@ pub(crate) const DELETED_EPOCH_SINCE: i16 = 4;
 pub const FEATURE: &str = "seedlog.version";
 /// Kafka's feature for the protocol of transactions (KIP-890). It follows [`FEATURE`], and cannot be set.
 pub const TRANSACTION_FEATURE: &str = "transaction.version";
-/// Kafka's feature for share groups (KIP-932). It is 1 from [`SHARE_GROUPS_SINCE`] on.
+/// Kafka's feature for share groups (KIP-932). It is 1 at [`SHARE_GROUPS_SINCE`], and 2 at later levels.
 pub const SHARE_FEATURE: &str = "share.version";
 /// The name of a pseudo broker resource whose configs list the features that have left records in other logs. No
 /// request can name it.

@@ -3,22 +3,24 @@
 use std::collections::BTreeMap;
 
 use super::config_keys::{Key, Kind};
+use super::dead_letters;
 use super::numeric_configs::*;
 use super::quote::Quote;
-use super::record::value_of;
+use super::record::{value_of, BACKOFF_SINCE, SHARE_GROUPS_SINCE};
 use super::state::Image;
-use crate::config::boolean;
+use crate::config::{boolean, number};
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 const ISOLATION: &str = "share.isolation.level";
 const RENEW: &str = "share.renew.acknowledge.enable";
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-const COPIES_RECORDS: &str = "errors.deadletterqueue.copy.record.enable";
-/// The broker writes dead letters with its own rights, so a group must not name any topic that it likes.
-const DEAD_LETTER_PREFIX: &str = "dlq.";
+const ASSIGNMENT_INTERVAL: &str = "share.assignment.interval.ms";
+/// The shortest session. franz-go sends at most one heartbeat a second, whatever it is told.
+const SESSION_MIN_MS: u64 = 3_000;
 
 /// The cluster configs that a group can override, under their names without `group.`.
-pub(crate) static SHARE_NUMBERS: [NumericConfig; 5] = [
+pub(crate) static SHARE_NUMBERS: [NumericConfig; 7] = [
+    SHARE_BACKOFF,
+    SHARE_BACKOFF_MAX,
     SHARE_DELIVERY_LIMIT,
     SHARE_HEARTBEAT,
     SHARE_LOCKS,
@@ -26,28 +28,14 @@ pub(crate) static SHARE_NUMBERS: [NumericConfig; 5] = [
     SHARE_SESSION,
 ];
 
-const fn key(
-    name: &'static str,
-    kind: Kind,
-    default: &'static str,
-    documentation: &'static str,
-) -> Key {
-    Key {
-        name,
-        kind,
-        default,
-        on_broker: "",
-        documentation,
-    }
-}
-
 /// The configs that only a group has.
-pub(crate) const SHARE_KEYS: [Key; 5] = [
-    key(OFFSET_RESET, Kind::Text, "latest", "Where a new queue begins: latest, earliest, or by_duration: and an ISO 8601 duration."),
-    key(ISOLATION, Kind::Text, "read_uncommitted", "With read_committed, the group gets the records of a transaction only once it has committed."),
-    key(RENEW, Kind::Boolean, "true", "Whether members may renew their locks."),
-    key(DEAD_LETTER_TOPIC, Kind::Text, "", "The topic for records that are rejected or reach the delivery limit. Its name begins with dlq."),
-    key(COPIES_RECORDS, Kind::Boolean, "false", "Whether a dead letter has the key, the value and the headers of its record."),
+pub(crate) const SHARE_KEYS: [Key; 6] = [
+    Key::new(ASSIGNMENT_INTERVAL, Kind::Int, "0", "No effect: a group assigns its partitions whenever its members change."),
+    Key::new(OFFSET_RESET, Kind::Text, "latest", "Where a new queue begins: latest, earliest, or by_duration: and an ISO 8601 duration."),
+    Key::new(ISOLATION, Kind::Text, "read_uncommitted", "With read_committed, the group gets the records of a transaction only once it has committed."),
+    Key::new(RENEW, Kind::Boolean, "true", "Whether members may renew their locks."),
+    Key::new(dead_letters::TOPIC, Kind::Text, "", "The topic for records that are rejected or reach the delivery limit. Its name begins with errors.deadletterqueue.topic.name.prefix."),
+    Key::new(dead_letters::COPIES_RECORDS, Kind::Boolean, "false", "Whether a dead letter has the key, the value and the headers of its record."),
 ];
 
 impl NumericConfig {
@@ -123,6 +111,8 @@ pub(crate) struct ShareConfig {
     pub is_read_committed: bool,
     pub may_renew: bool,
     pub has_dead_letters: bool,
+    pub first_backoff_ms: u64,
+    pub backoff_max_ms: u64,
 }
 
 impl ShareConfig {
@@ -148,8 +138,21 @@ impl ShareConfig {
                 .unwrap_or(OffsetReset::Latest),
             is_read_committed: get(ISOLATION).is_some_and(|it| it.trim() == "read_committed"),
             may_renew: get(RENEW).is_none_or(|it| boolean(RENEW, it) != Ok(false)),
-            has_dead_letters: get(DEAD_LETTER_TOPIC).is_some_and(|it| !it.trim().is_empty()),
+            has_dead_letters: get(dead_letters::TOPIC).is_some_and(|it| !it.trim().is_empty()),
+            first_backoff_ms: number(SHARE_BACKOFF),
+            backoff_max_ms: number(SHARE_BACKOFF_MAX),
         }
+    }
+
+    /// The time for which a record stays away after so many failed attempts.
+    pub fn backoff_ms(&self, attempts: i16) -> u64 {
+        let doubled = self.first_backoff_ms << (attempts.clamp(1, 32) - 1);
+        doubled.min(self.backoff_max_ms.max(self.first_backoff_ms))
+    }
+
+    /// The silence after which a member is removed.
+    pub fn session_timeout_ms(&self) -> u64 {
+        self.session_ms.max(SESSION_MIN_MS)
     }
 
     /// The interval that members are told. The cluster's default may be too long for a group's own session.
@@ -166,6 +169,16 @@ impl ShareConfig {
     pub fn has(name: &str) -> bool {
         SHARE_KEYS.iter().any(|it| it.name == name)
             || SHARE_NUMBERS.iter().any(|it| it.name_in_group() == name)
+            || name == dead_letters::SETTER
+    }
+
+    /// The feature level from which the metadata may hold this config of a share group.
+    pub fn since(name: &str) -> i16 {
+        match SHARE_NUMBERS.iter().find(|it| it.name_in_group() == name) {
+            Some(it) => it.since,
+            None if [ASSIGNMENT_INTERVAL, dead_letters::SETTER].contains(&name) => BACKOFF_SINCE,
+            None => SHARE_GROUPS_SINCE,
+        }
     }
 
     /// Validates the share configs among the complete configs of a group.
@@ -178,11 +191,13 @@ impl ShareConfig {
                 (ISOLATION, it) if !["read_committed", "read_uncommitted"].contains(&it) => {
                     "read_committed or read_uncommitted"
                 }
-                (RENEW | COPIES_RECORDS, it) if boolean(name, it).is_err() => "true or false",
-                (DEAD_LETTER_TOPIC, it)
-                    if !it.is_empty() && !it.starts_with(DEAD_LETTER_PREFIX) =>
+                (RENEW | dead_letters::COPIES_RECORDS, it) if boolean(name, it).is_err() => {
+                    "true or false"
+                }
+                (ASSIGNMENT_INTERVAL, it)
+                    if it != "-1" && number(name, it, 0..=15_000).is_err() =>
                 {
-                    "a topic whose name begins with `dlq.`"
+                    "a number from -1 to 15000"
                 }
                 _ => {
                     let known = SHARE_NUMBERS.iter().find(|it| it.name_in_group() == *name);
@@ -198,37 +213,6 @@ impl ShareConfig {
             return Err(format!("{heartbeat} must be below {session}"));
         }
         Ok(())
-    }
-}
-
-/// Where the dead letters of a share group go (KIP-1191).
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct DeadLetterConfig {
-    /// `errors.deadletterqueue.topic.name`.
-    pub topic: String,
-    /// `errors.deadletterqueue.copy.record.enable`.
-    pub copies_records: bool,
-}
-
-impl DeadLetterConfig {
-    /// Returns the config of each group that names a topic, by group id.
-    pub fn all(image: &Image) -> BTreeMap<String, DeadLetterConfig> {
-        let each = image.group_configs().iter().filter_map(|(id, set)| {
-            let topic = value_of(set, DEAD_LETTER_TOPIC)
-                .map(str::trim)
-                .filter(|it| !it.is_empty())?;
-            let copies_records =
-                value_of(set, COPIES_RECORDS).is_some_and(|it| boolean("", it) == Ok(true));
-            Some((
-                id.clone(),
-                DeadLetterConfig {
-                    topic: topic.into(),
-                    copies_records,
-                },
-            ))
-        });
-        each.collect()
     }
 }
 

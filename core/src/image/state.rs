@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::balancing::{self, is_on};
 use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use super::numeric_configs::{NumericConfig, BROKER_SESSION};
+use super::numeric_configs::{is_cluster_config, BROKER_SESSION};
 use super::record::{
     value_of, DeletedEpochRecord, TransactionsRecord, DELETED_EPOCH_SINCE, SHARE_FEATURE,
     USED_FEATURES,
@@ -539,7 +539,7 @@ impl Image {
             TopicConfig::is_default(it)
                 || super::throttles::is_rate(&it.key)
                 || balancing::is_of_cluster(&it.key)
-                || NumericConfig::named(&it.key).is_some()
+                || is_cluster_config(&it.key)
         };
         if let Some(ConfigEntry { key, value }) =
             self.cluster_configs.iter().find(|it| !is_known(it))

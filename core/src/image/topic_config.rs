@@ -215,6 +215,7 @@ impl TopicConfig {
             "preallocate" | "remote.log.copy.disable" | "remote.log.delete.on.disable" => {
                 boolean(name, value)?
             }
+            super::dead_letters::TOPIC_ENABLED => boolean(name, value)?,
             "index.interval.bytes" => drop(int(0)?),
             "segment.index.bytes" => drop(int(4)?),
             _ if super::throttles::is_list(name, value) => {}

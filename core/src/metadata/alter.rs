@@ -7,7 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::config_checks::{check_cluster, check_level, check_topic, entries, Set};
+use super::config_checks::{
+    check_cluster, check_dead_letter_name, check_level, check_topic, entries, Set,
+};
 use super::defaults::{with_fallbacks, MIN_ISR};
 use super::removal::check_decommission;
 use super::security::authorizer;
@@ -141,6 +143,7 @@ fn alter_one(
         RESOURCE_BROKER => check_cluster(image, config, &set)?,
         _ => GroupConfig::validate(&config.settings, &set)
             .and_then(|()| ShareConfig::validate(image, &set))
+            .and_then(|()| check_dead_letter_name(image, before, &set))
             .map_err(invalid_config)?,
     }
     check_level(image, &set)?;
@@ -206,7 +209,7 @@ pub(crate) fn check_caller(
 ) -> Option<Response> {
     let checked = match request {
         Request::AlterConfigs(it) => {
-            let resources = Vec::from_iter(it.resources.iter().map(as_changes));
+            let resources = Vec::from_iter(it.resources.iter().map(ConfigReplacement::as_changes));
             authorizer::check_caller(image, caller, &resources)
         }
         Request::IncrementalAlterConfigs(it) => {
@@ -254,18 +257,4 @@ pub(super) fn alter(
     let results = results.collect();
     records.extend(data_loss::acknowledge(image, &acknowledged));
     (records, results)
-}
-
-/// Converts a resource of AlterConfigs to incremental changes, with a SET for each of its configs.
-pub(super) fn as_changes(replacement: &ConfigReplacement) -> ConfigChanges {
-    let set = |it: &NewConfig| ConfigChange {
-        name: it.name.clone(),
-        operation: OPERATION_SET,
-        value: it.value.clone(),
-    };
-    ConfigChanges {
-        resource_type: replacement.resource_type,
-        resource_name: replacement.resource_name.clone(),
-        configs: replacement.configs.iter().map(set).collect(),
-    }
 }

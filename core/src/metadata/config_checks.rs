@@ -1,19 +1,19 @@
-//! Validates the complete configs of a topic, and those for all brokers.
+//! Validates the complete configs of a topic and those for all brokers, and the dead letter topic of a group.
 
 use std::collections::BTreeMap;
 
-use super::space::{invalid_config, invalid_request, Refusal};
+use super::space::{check_name, invalid_config, invalid_request, Refusal};
 use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
 use crate::image::balancing::{self, BALANCING_SINCE, DECOMMISSIONING};
 use crate::image::config_keys::{sets_ignored, Key, IGNORED_SINCE};
-use crate::image::numeric_configs::NumericConfig;
+use crate::image::numeric_configs::{is_cluster_config, NumericConfig};
 use crate::image::quote::Quote;
-use crate::image::record::ConfigEntry;
+use crate::image::record::{value_of, ConfigEntry, BACKOFF_SINCE};
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
 use crate::image::topic_config::TopicConfig;
-use crate::image::{ShareConfig, SHARE_GROUPS_SINCE};
+use crate::image::{dead_letters, ShareConfig};
 
 /// The configs that are set on a resource, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
@@ -62,12 +62,34 @@ pub(super) fn check_topic(
     Ok(())
 }
 
+/// Validates a group's new dead letter topic. One that the group has had `before` stays valid under another prefix.
+pub(super) fn check_dead_letter_name(
+    image: &Image,
+    before: &[ConfigEntry],
+    set: &Set,
+) -> Result<(), String> {
+    const KEY: &str = dead_letters::TOPIC;
+    let name = set.get(KEY).map_or("", |it| it.trim());
+    if name.is_empty() || value_of(before, KEY).map(str::trim) == Some(name) {
+        return Ok(());
+    }
+    let prefix = dead_letters::prefix(image.cluster_configs());
+    if !name.starts_with(prefix) || name.starts_with("__") {
+        let (prefix, name) = (Quote(prefix), Quote(name));
+        return Err(format!("{KEY} must be a topic whose name begins with `{prefix}`, and not with `__`, not '{name}'"));
+    }
+    check_name(name)
+}
+
 /// Validates the configs that depend on the feature level: throttles, and others that older builds refuse.
 pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
     for (name, value) in set {
         let (since, checked) = match NumericConfig::named(name) {
             Some(it) => (it.since, it.parse(name, value).map(drop)),
-            None if ShareConfig::has(name) => (SHARE_GROUPS_SINCE, Ok(())),
+            None if ShareConfig::has(name) => (ShareConfig::since(name), Ok(())),
+            None if dead_letters::is_outside_groups(name) => {
+                (BACKOFF_SINCE, dead_letters::check(name, value))
+            }
             None if balancing::is_balancing(name) => {
                 (BALANCING_SINCE, balancing::check(name, value))
             }
@@ -75,6 +97,7 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
             None => continue,
         };
         if image.level() < since {
+            let name = dead_letters::in_words(name);
             return Err(invalid_config(format!(
                 "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
             )));
@@ -96,14 +119,16 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
 
 /// Returns the defaults for topics among the configs for all brokers, under the names that topics have for them.
 pub(super) fn defaults_for_topics<'a>(set: &Set<'a>) -> Result<Set<'a>, Refusal> {
-    let is_of_topics = |name| {
-        !is_rate(name) && !balancing::is_of_cluster(name) && NumericConfig::named(name).is_none()
-    };
+    let is_of_topics =
+        |name| !is_rate(name) && !balancing::is_of_cluster(name) && !is_cluster_config(name);
     let of_topics = set.iter().filter(|(name, _)| is_of_topics(name));
     let of_topics = of_topics.map(|(name, value)| {
         let why = match Key::of_broker(name) {
             Some(key) => return Ok((key.name, *value)),
             None if *name == DECOMMISSIONING => format!("{name} can only be set for one broker"),
+            None if is_cluster_config(&format!("group.{name}")) => {
+                format!("the default of all groups is group.{name}")
+            }
             None => format!("{} cannot be changed while the broker runs", Quote(name)),
         };
         Err(invalid_request(why))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::alter::{alter, as_changes};
+use super::alter::alter;
 use super::config_checks::{check_level, check_topic, entries, Set};
 use super::describe::of_topic;
 use super::placement::{check_placeable, has_leader, is_assignment, place};
@@ -56,7 +56,8 @@ pub fn decide(
         Request::DeleteTopics(request) => delete_topics(image, request),
         Request::CreatePartitions(request) => create_partitions(budget, image, config, request),
         Request::AlterConfigs(request) => {
-            let resources = Vec::from_iter(request.resources.iter().map(as_changes));
+            let resources =
+                Vec::from_iter(request.resources.iter().map(ConfigReplacement::as_changes));
             let (mut records, results) = alter(budget, image, config, &resources, true);
             records.retain(|_| !request.validate_only);
             let response = Response::AlterConfigs(AlterConfigsResponse { results });

@@ -14,6 +14,7 @@ use crate::ids::Uuid;
 use crate::image::balancing;
 use crate::image::config_keys::{Key, Kind, KEYS};
 use crate::image::data_loss::DATA_LOSS;
+use crate::image::dead_letters;
 use crate::image::group_config::GROUP_KEYS;
 use crate::image::numeric_configs;
 use crate::image::quote::Quote;
@@ -62,7 +63,15 @@ pub(super) fn of_topic(
         .filter(|it| wanted(&it.key) && Key::of_topic(&it.key).is_none());
     let internal = internal.map(|it| {
         let value = (it.value.clone(), SOURCE_TOPIC);
-        plain(&it.key, Kind::Int, value, "For tests.")
+        match &it.key[..] {
+            dead_letters::TOPIC_ENABLED => plain(
+                &it.key,
+                Kind::Boolean,
+                value,
+                "With false, no share group writes dead letters to the topic.",
+            ),
+            _ => plain(&it.key, Kind::Int, value, "For tests."),
+        }
     });
     known.chain(internal).collect()
 }
@@ -116,8 +125,13 @@ fn of_authorizer(image: &Image) -> impl Iterator<Item = DescribedConfig> {
     })
 }
 
-fn of_numbers(image: &Image) -> impl Iterator<Item = DescribedConfig> + '_ {
-    numeric_configs::ALL.iter().map(|it| {
+/// Describes the configs that only the whole cluster has.
+fn of_cluster(image: &Image) -> impl Iterator<Item = DescribedConfig> + '_ {
+    let of_dead_letters = dead_letters::CLUSTER_KEYS.iter().map(|key| {
+        let value = value_of(image.cluster_configs(), key.name);
+        key.described(key.name, [(key.name, value, SOURCE_CLUSTER)])
+    });
+    let numbers = numeric_configs::ALL.iter().map(|it| {
         let configs = image.cluster_configs();
         let source = value_of(configs, it.name).map_or(SOURCE_DEFAULT, |_| SOURCE_CLUSTER);
         let value = (it.value(configs).to_string(), source);
@@ -125,7 +139,8 @@ fn of_numbers(image: &Image) -> impl Iterator<Item = DescribedConfig> + '_ {
             read_only: false,
             ..plain(it.name, Kind::Long, value, it.documentation)
         }
-    })
+    });
+    numbers.chain(of_dead_letters)
 }
 
 /// The kind and the documentation of a throttle's rate, or of a config of `image/balancing.rs`.
@@ -415,7 +430,7 @@ fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Ve
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
     all.extend(of_place(config, listeners));
-    all.extend(of_authorizer(image).chain(of_numbers(image)));
+    all.extend(of_authorizer(image).chain(of_cluster(image)));
     all.extend(of_moves(image, &config.node.0.to_string()));
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all
@@ -444,13 +459,7 @@ fn of_share_group<'a>(
 ) -> impl Iterator<Item = DescribedConfig> + 'a {
     let own = |name| (name, value_of(set, name), SOURCE_GROUP);
     let numbers = SHARE_NUMBERS.iter().map(move |it| {
-        let key = Key {
-            name: it.name_in_group(),
-            kind: Kind::Int,
-            default: "",
-            on_broker: "",
-            documentation: it.documentation,
-        };
+        let key = Key::new(it.name_in_group(), Kind::Int, "", it.documentation);
         let for_all = (
             it.name,
             value_of(image.cluster_configs(), it.name),
@@ -507,7 +516,7 @@ fn of_resource(
             .chain(decommissioning(image))
             .chain(
                 of_authorizer(image)
-                    .chain(of_numbers(image))
+                    .chain(of_cluster(image))
                     .filter(|it| it.source == SOURCE_CLUSTER),
             )
             .collect()),

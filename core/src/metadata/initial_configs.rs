@@ -12,7 +12,7 @@ use crate::image::balancing::{AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_DELA
 use crate::image::config_keys::Key;
 use crate::image::numeric_configs::NumericConfig;
 use crate::image::record::{value_of, ConfigsRecord, LevelRecord, Record, LEVEL};
-use crate::image::Image;
+use crate::image::{dead_letters, Image};
 
 /// Checks that a cluster at this build's feature level takes these configs for all brokers together.
 ///
@@ -51,7 +51,8 @@ pub(super) fn store(config: &Config, image: &Image, first: &[Record]) -> Option<
 }
 
 fn default_of(name: &str) -> String {
-    match (name, Key::of_broker(name), NumericConfig::named(name)) {
+    let key = Key::of_broker(name).or(dead_letters::cluster_key(name));
+    match (name, key, NumericConfig::named(name)) {
         (_, Some(key), _) => key.default.into(),
         (_, _, Some(it)) => it.default.to_string(),
         (AUTO_REBALANCE, ..) => "false".into(),

@@ -12,7 +12,7 @@ use std::hash::{Hash, Hasher};
 
 use siphasher::sip::SipHasher13;
 
-use super::alter::{as_changes, configs_of};
+use super::alter::configs_of;
 use super::decide::{already_created, decide};
 use super::Space;
 use crate::api::*;
@@ -216,7 +216,7 @@ impl Subjects {
             Request::AlterConfigs(it) => it
                 .resources
                 .iter()
-                .map(|it| configs(image, &as_changes(it)))
+                .map(|it| configs(image, &it.as_changes()))
                 .collect(),
             Request::IncrementalAlterConfigs(it) => {
                 it.resources.iter().map(|it| configs(image, it)).collect()

@@ -415,6 +415,12 @@ bugs! {
     CompactedOffsetsStayOpen = 968, [QueueSeeds, Test("open_offsets_that_compaction_removes_are_done")], "Open offsets whose batch compaction has removed stay available (KAFKA-17351).";
     AckBelowStartFinishesLater = 969, [QueueSeeds, Test("retention_does_not_wait_and_a_lock_outlives_it")], "An acknowledgement below the log start finishes later offsets too (KAFKA-19859).";
     RedeliveryIgnoresLockLimit = 970, [QueueSeeds, Test("a_slow_record_takes_one_place")], "A redelivery opens offsets beyond share.partition.max.record.locks (KAFKA-19555).";
+    WithheldRecordsSpendAttempts = 972, [QueueSeeds], "A broker without a lease acquires records, withholds them from the response, and lets their locks time out.";
+    AddedPartitionStartsAtEnd = 973, [QueueSeeds, Test("an_added_partition_begins_at_its_log_start")], "The queue of an added partition begins by share.auto.offset.reset (KAFKA-20742).";
+    RepeatedAcknowledgementRefused = 974, [QueueSeeds, Test("a_repeated_acknowledgement_is_confirmed_also_beside_a_new_one")], "The repeat of an acknowledgement that has applied gets INVALID_RECORD_STATE.";
+    UnwrittenLetterAccepted = 975, [QueueSeeds], "The writer of dead letters accepts a record whose letter has failed.";
+    QueueIgnoresUncleanElection = 976, [QueueSeeds], "A queue stays done with the offsets that an unclean election has given to new records.";
+    RenewalIgnored = 977, [QueueSeeds], "A leader confirms a renewal, and does not extend the lock.";
     AbortedBatchesAcquired = 971, [QueueSeeds, Test("markers_and_aborted_records_are_done_without_delivery")], "A read_committed share group gets the records of aborted transactions.";
 
     // The producer of the HTTP API.

@@ -8,7 +8,9 @@ use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::{is_balancing, BALANCING_SINCE};
 use crate::image::numeric_configs::NumericConfig;
+use crate::image::record::BACKOFF_SINCE;
 use crate::image::record::USED_FEATURES;
+use crate::image::{dead_letters, Image};
 use crate::image::{
     ConfigEntry, ConfigsRecord, LevelRecord, MemberRecord, Record, Security, ShareConfig,
     UnregisterRecord, FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE, TRANSACTIONS_SINCE,
@@ -128,7 +130,7 @@ fn only_update(request: &UpdateFeaturesRequest) -> Result<&FeatureUpdate, String
             "{TRANSACTION_FEATURE} cannot be set: it is 2 from {FEATURE} {TRANSACTIONS_SINCE} on, and clients of the older protocol are always served"
         )),
         all if all.iter().any(|it| it.feature == SHARE_FEATURE) => Err(format!(
-            "{SHARE_FEATURE} cannot be set: it is 1 from {FEATURE} {SHARE_GROUPS_SINCE} on"
+            "{SHARE_FEATURE} cannot be set: it is 1 at {FEATURE} {SHARE_GROUPS_SINCE}, and 2 from {BACKOFF_SINCE} on"
         )),
         _ => Err(format!(
             "only {FEATURE} can be set, to a level from 1 to {LEVEL}"
@@ -148,8 +150,12 @@ fn share_groups_record() -> Record {
 fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) -> Outcome {
     let image = view.image;
     let refuse = |why| Err((ErrorCode::InvalidUpdateVersion, why));
-    let is_share = |it: &FeatureUpdate| (&it.feature[..], it.level) == (SHARE_FEATURE, 1);
-    if matches!(&request.updates[..], [it] if is_share(it)) && image.level() >= SHARE_GROUPS_SINCE {
+    let is_share = |it: &FeatureUpdate| match (&it.feature[..], it.level) {
+        (SHARE_FEATURE, 1) => image.level() >= SHARE_GROUPS_SINCE,
+        (SHARE_FEATURE, 2) => image.level() >= BACKOFF_SINCE,
+        _ => false,
+    };
+    if matches!(&request.updates[..], [it] if is_share(it)) {
         return Ok(Vec::from_iter(
             (!image.has_share_groups()).then(share_groups_record),
         ));
@@ -200,15 +206,29 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
     Ok(records)
 }
 
+/// A config of share groups or a timeout that is set, and that this level lacks.
+fn newer_config(image: &Image, level: i16) -> Option<&str> {
+    let since = |name: &str| match NumericConfig::named(name) {
+        Some(it) => it.since,
+        None if ShareConfig::has(name) => ShareConfig::since(name),
+        None if dead_letters::is_outside_groups(name) => BACKOFF_SINCE,
+        None => 0,
+    };
+    let of_topics = image.topics().values().flat_map(|it| it.configs());
+    let of_groups = image.group_configs().values().flatten();
+    let mut all = image
+        .cluster_configs()
+        .iter()
+        .chain(of_groups)
+        .chain(of_topics);
+    all.find(|it| since(&it.key) > level)
+        .map(|it| dead_letters::in_words(&it.key))
+}
+
 /// A feature that the cluster uses, and that this level lacks.
 fn unsupported_feature(view: &View, level: i16, next_voters: &[NodeId]) -> Option<String> {
     let image = view.image;
-    let configs = image.cluster_configs();
-    let is_newer =
-        |it: &&ConfigEntry| NumericConfig::named(&it.key).is_some_and(|it| it.since > level);
-    let of_groups = image.group_configs().values().flatten();
-    let of_groups = of_groups.filter(|it| level < SHARE_GROUPS_SINCE && ShareConfig::has(&it.key));
-    let newer = configs.iter().filter(is_newer).chain(of_groups).next();
+    let newer = newer_config(image, level);
     let lost = match level {
         ..TRANSACTIONS_SINCE if image.transactions_topic().is_some() => Some(format!(
             "transactions, and this cluster has created {TRANSACTIONS_TOPIC} for them"
@@ -216,7 +236,7 @@ fn unsupported_feature(view: &View, level: i16, next_voters: &[NodeId]) -> Optio
         ..SHARE_GROUPS_SINCE if image.has_share_groups() => {
             Some("share groups, and this cluster has had one".into())
         }
-        _ if newer.is_some() => newer.map(|it| format!("{}: delete that config first", it.key)),
+        _ if newer.is_some() => newer.map(|it| format!("{it}: delete that config first")),
         1 => needs_level_2(view, next_voters).map(String::from),
         _ => None,
     };

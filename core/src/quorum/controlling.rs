@@ -12,7 +12,7 @@ use super::forwarding::Incoming;
 use super::view::View;
 use super::voters::Change;
 use super::{admin, voters};
-use crate::access::{check_again, Rights};
+use crate::access::{check_again, with_setter, Rights};
 use crate::api::{Request, Response};
 use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
 use crate::error_code::ErrorCode;
@@ -248,7 +248,7 @@ impl Controlling {
             ),
             None => match admin::decide(view, request, next_voters) {
                 Some((records, response)) => Command::Answer(records, response.into()),
-                None => Command::Admin(Box::new(request.clone()), space),
+                None => Command::Admin(Box::new(with_setter(request, rights)), space),
             },
         })
     }

@@ -2,13 +2,18 @@
 
 use super::{turn, Shard};
 use crate::contract::peer::Address;
-use crate::contract::{Effects, QueueDatagram};
+use crate::contract::{Discarded, Effects, QueueDatagram};
 use crate::group::{coordinator_of, Command};
 use crate::requests::Requester;
-use crate::share::Queues;
 use crate::time::Now;
 
 impl Shard {
+    /// Takes the reports of the records that share groups have given up without a dead letter. A driver calls this after
+    /// each turn, and logs them.
+    pub fn take_discarded(&mut self) -> Vec<Discarded> {
+        self.queues.take_discarded()
+    }
+
     pub(super) fn receive_of_queues(
         &mut self,
         now: Now,
@@ -22,16 +27,9 @@ impl Shard {
                 .saved(turn, &self.storage, response, message.is_full);
         }
         if !message.bounds_wanted.is_empty() {
-            Queues::send_bounds(
-                turn,
-                &self.storage,
-                from,
-                message.token,
-                &message.bounds_wanted,
-            );
+            self.queues.describe(turn, &self.storage, from, &message);
         }
-        self.gateway
-            .bounds_arrived(turn, message.token, &message.bounds);
+        self.gateway.leader_described(turn, &message);
         // An older coordinator may lack a value that the leader has seen confirmed, and would make it drop its locks.
         let is_current = |id: &_| {
             self.storage

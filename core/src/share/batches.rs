@@ -1,14 +1,14 @@
 //! Passes the batches of one read to a queue, and keeps those in which the fetch has acquired an offset.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::queue::{Budget, Plan, Queue};
+use super::span::PendingId;
 use crate::api::{AbortFilter, PartitionFetched};
 use crate::batch::{parse_bare_header, BatchHeader};
-use crate::contract::{OpenRange, Worker};
+use crate::contract::OpenRange;
 use crate::error_code::ErrorCode;
 use crate::image::ShareConfig;
 use crate::planted::Knobs;
@@ -39,7 +39,7 @@ pub struct Acquisition<'a> {
     pub(super) queue: &'a mut Queue,
     pub(super) budget: &'a mut Budget,
     pub(super) plan: &'a Plan,
-    pub(super) worker: &'a Arc<Worker>,
+    pub(super) fetch: PendingId,
     pub(super) config: &'a ShareConfig,
     pub(super) knobs: &'a Knobs,
 }
@@ -96,7 +96,7 @@ impl Acquisition<'_> {
         let offsets = start..covered.min(end);
         let (acquired, _) =
             self.queue
-                .acquire(offsets, self.plan, self.budget, self.worker, self.config);
+                .acquire(offsets, self.plan, self.budget, self.fetch, self.config);
         self.budget.records = 0;
         self.budget.has_records |= !acquired.is_empty();
         Delivery {
@@ -141,9 +141,9 @@ impl Acquisition<'_> {
             return false;
         }
         let is_whole = offsets.end == header.next_offset();
-        let (acquired, is_complete) =
-            self.queue
-                .acquire(offsets, self.plan, budget, self.worker, &config);
+        let (acquired, is_complete) = self
+            .queue
+            .acquire(offsets, self.plan, budget, self.fetch, &config);
         if !acquired.is_empty() {
             delivery.records.extend_from_slice(pieces);
             (budget.bytes, budget.has_records) = (budget.bytes.saturating_sub(header.size), true);

@@ -1,8 +1,8 @@
-//! Takes a fetch through its partitions, hands out what it has acquired, and parks it if that is nothing.
+//! Takes a fetch through its partitions, responds with what it has acquired, and parks it if that is nothing.
 
-use super::hosted::{PendingId, QueueKey};
+use super::hosted::QueueKey;
 use super::pending::{fetch_of, fetch_response, Part, PendingRequest, Phase};
-use super::Queues;
+use super::{PendingId, Queues};
 use crate::contract::{ShardMessage, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId};
@@ -75,7 +75,7 @@ impl Queues {
             return Ok(false);
         };
         hosted.used_at = now;
-        hosted.refresh(turn, key, replica, &mut self.report);
+        hosted.refresh(turn, key, replica, now, &mut self.report);
         let Some(plan) = hosted.plan(replica, fetch.from, &fetch.budget, is_full, now) else {
             // Only an empty group is reset, so the first fetch after a reset is usually that of a new session.
             hosted.want_check(is_added && fetch.from == 0);
@@ -91,36 +91,6 @@ impl Queues {
         Ok(true)
     }
 
-    /// Starts the locks of the deliveries that are stored, and takes the others back.
-    fn hand_out(&mut self, turn: &Turn, pending: &mut PendingRequest) {
-        let (now, group) = (self.clock.time(), &pending.worker.group);
-        pending.parts.retain(|part| {
-            let acquired = &part.delivery.acquired;
-            let key = QueueKey::new(part.id, group);
-            let hosted = self
-                .all
-                .get_mut(&key)
-                .filter(|it| it.generation == part.generation);
-            let Some((queue, config)) = hosted.and_then(|it| it.queue_mut()) else {
-                return acquired.is_empty();
-            };
-            if part.is_unsaved {
-                queue.take_back(
-                    acquired,
-                    planted!(turn, CancelledFetchKeepsCount => 0, else 1),
-                );
-            } else {
-                queue.deliver(acquired, now.plus_millis(config.lock_ms));
-                let records = acquired.iter().filter(|it| it.dead_letter.is_none());
-                self.report.delivered += records
-                    .map(|it| it.offsets.end.abs_diff(it.offsets.start))
-                    .sum::<u64>();
-            }
-            self.touched.insert(key);
-            !part.is_unsaved
-        });
-    }
-
     /// Responds to a fetch that was removed from the requests, and puts it back if it parks.
     pub(super) fn respond_to_fetch(
         &mut self,
@@ -128,7 +98,7 @@ impl Queues {
         id: PendingId,
         mut pending: PendingRequest,
     ) {
-        self.hand_out(turn, &mut pending);
+        self.hand_to_gateway(turn, id, &mut pending);
         let (parts, group) = (
             std::mem::take(&mut pending.parts),
             pending.worker.group.clone(),
@@ -162,7 +132,7 @@ impl Queues {
         let mut unloaded = None;
         for (partition, _) in &fetch.request.partitions {
             match self.all.get_mut(&key(*partition)) {
-                Some(it) => drop(it.parked.insert(id)),
+                Some(it) => drop(it.parked.insert(id, fetch.request.all_partitions)),
                 None => unloaded = Some(*partition),
             }
             self.touched.insert(key(*partition));
@@ -182,7 +152,7 @@ impl Queues {
             if self
                 .all
                 .get_mut(&key)
-                .is_some_and(|it| it.parked.remove(&id) && it.parked.is_empty())
+                .is_some_and(|it| it.parked.remove(&id).is_some() && it.parked.is_empty())
             {
                 self.touched.insert(key);
             }

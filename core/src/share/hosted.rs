@@ -7,17 +7,18 @@
 //! | any | that value is a later leader's | fenced |
 //! | any | the coordinator has no value, and a member subscribes to the topic | starting |
 //! | any | the coordinator has no value, and takes none | absent |
-//! | starting | `share.auto.offset.reset` is resolved | ready |
+//! | starting | its first offset is looked up | ready |
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::queue::{Budget, Plan, Queue};
-use crate::contract::{QueueReport, QueueSave, QueueSaved, QueueValue};
+use super::span::{AttemptContext, PendingId};
+use crate::contract::{OpenRange, QueueReport, QueueSave, QueueSaved, QueueValue};
 use crate::datagrams::Backoff;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::image::ShareConfig;
+use crate::image::{dead_letters, ShareConfig};
 use crate::partition::Replica;
 use crate::quorum::SESSION_MS;
 use crate::seed::Stream;
@@ -41,8 +42,6 @@ const OPEN_OFFSET_BYTES: u64 = 160;
 
 /// The error of a partition for which there is no memory. Java throws on every more specific code.
 pub const NO_MEMORY: ErrorCode = ErrorCode::UnknownServerError;
-
-pub type PendingId = u64;
 
 /// A queue's name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,8 +110,9 @@ pub struct Hosted {
     /// The fetch whose read is running, and those that wait for their turn.
     pub(super) reader: Option<PendingId>,
     pub(super) readers: VecDeque<PendingId>,
-    /// The fetches that wait for a record. They are woken one at a time, and `woken` has not come back yet.
-    pub(super) parked: BTreeSet<PendingId>,
+    /// The fetches that wait for a record, each with the number of partitions that it waits for. They are woken one at
+    /// a time, and `woken` has not come back yet.
+    pub(super) parked: BTreeMap<PendingId, u32>,
     pub(super) woken: Option<PendingId>,
     pub(super) used_at: Instant,
     /// The deadline and the open offsets that [`super::Queues`] has last recorded.
@@ -123,6 +123,15 @@ pub struct Hosted {
 /// The bytes that a queue with so many open offsets is charged.
 pub fn bytes_of(key: &QueueKey, open: u64) -> u64 {
     QUEUE_BYTES + 2 * key.group.len() as u64 + OPEN_OFFSET_BYTES * open
+}
+
+fn config_of(turn: &Turn, key: &QueueKey) -> ShareConfig {
+    let mut config = ShareConfig::of(turn.image, &key.group);
+    // A letter about a record of the dead letter topic would be the group's next job, and so on for ever.
+    let own = turn.image.topic_of(key.id).map(|it| it.name());
+    let set = turn.image.group_configs().get(&*key.group);
+    config.has_dead_letters &= set.and_then(|it| dead_letters::topic(it)) != own;
+    config
 }
 
 impl Hosted {
@@ -137,7 +146,7 @@ impl Hosted {
             leader_epoch,
             generation,
             state: State::Loading,
-            config: ShareConfig::of(turn.image, &key.group),
+            config: config_of(turn, key),
             config_at: turn.image.offset(),
             version: 0,
             saved: 0,
@@ -149,7 +158,7 @@ impl Hosted {
             waiters: VecDeque::new(),
             reader: None,
             readers: VecDeque::new(),
-            parked: BTreeSet::new(),
+            parked: BTreeMap::new(),
             woken: None,
             used_at: now,
             timer_at: None,
@@ -164,12 +173,53 @@ impl Hosted {
         }
     }
 
-    /// The queue and its configs.
-    pub fn queue_mut(&mut self) -> Option<(&mut Queue, &ShareConfig)> {
+    pub fn queue_mut(&mut self) -> Option<&mut Queue> {
         match &mut self.state {
-            State::Ready(queue) => Some((queue, &self.config)),
+            State::Ready(queue) => Some(queue),
             _ => None,
         }
+    }
+
+    /// The queue, and what it needs to end attempts at this time.
+    pub fn attempts<'a>(
+        &'a mut self,
+        now: Instant,
+        report: &'a mut QueueReport,
+    ) -> Option<(&'a mut Queue, AttemptContext<'a>)> {
+        let State::Ready(queue) = &mut self.state else {
+            return None;
+        };
+        let cx = AttemptContext {
+            config: &self.config,
+            now,
+            report,
+            undelivered_delay_ms: None,
+        };
+        Some((queue, cx))
+    }
+
+    /// See [`Queue::take_back`]. The group may have stopped naming a topic for the dead letters among them.
+    pub fn take_back(&mut self, acquired: &[OpenRange], fetch: PendingId) {
+        if let State::Ready(queue) = &mut self.state {
+            queue.take_back(acquired, fetch);
+            if !self.config.has_dead_letters {
+                queue.drop_dead_letters();
+            }
+        }
+    }
+
+    /// Draws the parked fetch that gets the next record. The oldest one would starve clients that wait in short fetches.
+    /// A fetch that waits for several partitions takes part in each draw, so its chance is divided by their number.
+    pub fn draw_parked(&self, draws: &mut Stream) -> Option<PendingId> {
+        let weight = |partitions: u32| u64::from(u32::MAX / partitions.max(1));
+        let total = self.parked.values().copied().map(weight).sum();
+        let mut left = draws.number().checked_rem(total)?;
+        let drawn = self.parked.iter().find(|(_, partitions)| {
+            let rest = left.checked_sub(weight(**partitions));
+            left = rest.unwrap_or(0);
+            rest.is_none()
+        });
+        drawn.map(|(id, _)| *id)
     }
 
     /// The error that a fetch gets instead of records.
@@ -182,12 +232,19 @@ impl Hosted {
     }
 
     /// Catches up with the group's configs. Every change of the queue needs that first.
-    pub fn refresh_config(&mut self, turn: &Turn, key: &QueueKey) {
+    pub fn refresh_config(&mut self, turn: &Turn, key: &QueueKey, now: Instant) {
         if std::mem::replace(&mut self.config_at, turn.image.offset()) == self.config_at {
             return;
         }
-        self.config = ShareConfig::of(turn.image, &key.group);
-        if let Some((queue, _)) = self.queue_mut().filter(|it| !it.1.has_dead_letters) {
+        let config = config_of(turn, key);
+        let is_changed = std::mem::replace(&mut self.config, config) != config;
+        let Some(queue) = self.queue_mut() else {
+            return;
+        };
+        if is_changed {
+            queue.shorten_delays(now, &config);
+        }
+        if !config.has_dead_letters {
             queue.drop_dead_letters();
         }
     }
@@ -198,10 +255,11 @@ impl Hosted {
         turn: &Turn,
         key: &QueueKey,
         replica: &Replica,
+        now: Instant,
         report: &mut QueueReport,
     ) {
-        self.refresh_config(turn, key);
-        if let Some((queue, _)) = self.queue_mut() {
+        self.refresh_config(turn, key, now);
+        if let Some(queue) = self.queue_mut() {
             report.deleted += queue.skip(0..replica.log().start());
         }
     }
@@ -277,7 +335,7 @@ impl Hosted {
             || !self.readers.is_empty()
             || !self.parked.is_empty();
         let is_needed =
-            has_requests || self.is_dirty() || self.queue().is_some_and(Queue::has_locks);
+            has_requests || self.is_dirty() || self.queue().is_some_and(Queue::has_soft_state);
         let idle_ms = self.queue().map_or(CHECK_MS, |_| IDLE_MS);
         (!is_needed).then(|| self.used_at.plus_millis(idle_ms))
     }
@@ -310,6 +368,7 @@ impl Hosted {
                     -1
                 },
                 open: it.encode_ranges(),
+                partitions: 0,
             });
             Saving {
                 save: QueueSave {
@@ -382,7 +441,9 @@ impl Hosted {
                 State::Fenced(fenced_since)
             }
             Some(value) => Queue::load(value).map_or(State::Absent, |mut queue| {
-                if let Some(end) = reused_from(turn, stored.id, value, replica) {
+                if let Some(end) = reused_from(turn, stored.id, value, replica)
+                    .filter(|_| !planted!(turn, QueueIgnoresUncleanElection))
+                {
                     queue.truncate(end);
                 }
                 State::Ready(queue)

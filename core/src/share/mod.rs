@@ -9,23 +9,29 @@
 //! This component reads no records itself. It reads through `requests/`, as a gateway does. Start at `queue.rs`.
 
 mod batches;
+mod deliveries;
+mod descriptions;
 mod fetches;
 mod hosted;
 mod pending;
 mod polling;
 mod queue;
 mod reads;
+mod repeats;
 mod requests;
 mod saves;
+mod span;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use hosted::{bytes_of, Hosted, PendingId, QueueKey};
-use pending::PendingRequest;
+use hosted::{bytes_of, Hosted, QueueKey};
+use pending::{Leaving, PendingRequest};
 use queue::Plan;
+use repeats::Applied;
+use span::PendingId;
 
-use crate::contract::QueueReport;
+use crate::contract::{Discarded, QueueReport};
 use crate::ids::{Caller, PartitionId};
 use crate::image::numeric_configs::QUEUE_BYTES;
 use crate::ledger::Clock;
@@ -57,6 +63,9 @@ pub struct Queues {
     pending: BTreeMap<PendingId, PendingRequest>,
     /// The fetch of each caller, which has one at a time.
     fetches: BTreeMap<Caller, PendingId>,
+    /// The responses with records, until their gateways say which of those have left.
+    leaving: BTreeMap<Caller, Leaving>,
+    applied: Applied,
     reads: BTreeMap<u64, Read>,
     /// The fetches that can go on, and the queues that may have changed.
     runnable: VecDeque<PendingId>,
@@ -72,6 +81,8 @@ pub struct Queues {
     bytes_max: (u64, i64),
     is_stopped: bool,
     report: QueueReport,
+    /// The latest records that were given up without a dead letter, until the driver takes them.
+    discarded: Vec<Discarded>,
 }
 
 impl Queues {
@@ -81,6 +92,8 @@ impl Queues {
             by_group: BTreeSet::new(),
             pending: BTreeMap::new(),
             fetches: BTreeMap::new(),
+            leaving: BTreeMap::new(),
+            applied: Applied::default(),
             reads: BTreeMap::new(),
             runnable: VecDeque::new(),
             touched: BTreeSet::new(),
@@ -92,6 +105,7 @@ impl Queues {
             bytes_max: (0, -1),
             is_stopped: false,
             report: QueueReport::default(),
+            discarded: Vec::new(),
         }
     }
 
@@ -150,9 +164,14 @@ impl Queues {
         self.report
     }
 
+    pub fn take_discarded(&mut self) -> Vec<Discarded> {
+        std::mem::take(&mut self.discarded)
+    }
+
     /// Counts the requests and reads, of which a shard at rest has none.
     pub fn unfinished(&self) -> usize {
-        self.pending.len() + self.fetches.len() + self.reads.len() + self.request_deadlines.len()
+        let requests = self.pending.len() + self.fetches.len() + self.leaving.len();
+        requests + self.reads.len() + self.request_deadlines.len()
     }
 
     /// Panics if an invariant is broken.
@@ -164,7 +183,7 @@ impl Queues {
                 sums.0 + it.counted_open,
                 sums.1 + bytes_of(key, it.counted_open),
             );
-            let mut pending = it.readers.iter().chain(&it.parked).chain(&it.woken);
+            let mut pending = it.readers.iter().chain(it.parked.keys()).chain(&it.woken);
             assert!(
                 pending.all(|it| self.pending.contains_key(it)),
                 "{key:?} waits for a request that has ended"

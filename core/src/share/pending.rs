@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::batches::Delivery;
-use super::hosted::{PendingId, NO_MEMORY};
+use super::hosted::NO_MEMORY;
 use super::queue::Budget;
+use super::span::PendingId;
 use crate::api::*;
-use crate::contract::{DeadLetter, Internal, QueueFetch, ShardMessage, Worker};
+use crate::contract::{DeadLetter, Internal, OpenRange, QueueFetch, ShardMessage, Worker};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId};
 use crate::time::Instant;
@@ -23,6 +24,21 @@ pub struct Part {
     pub is_unsaved: bool,
     pub error: ErrorCode,
     pub delivery: Delivery,
+}
+
+/// The offsets of one read, and the [`super::hosted::Hosted::generation`] in which they were acquired.
+#[derive(Clone, Debug)]
+pub struct Acquired {
+    pub id: PartitionId,
+    pub generation: u64,
+    pub ranges: Vec<OpenRange>,
+}
+
+/// The records that a fetch has handed to its gateway.
+#[derive(Clone, Debug)]
+pub struct Leaving {
+    pub fetch: PendingId,
+    pub parts: Vec<Acquired>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -2,12 +2,17 @@
 
 use super::hosted::{bytes_of, Hosted, QueueKey, State, NO_MEMORY};
 use super::queue::{Budget, Queue};
+use super::span::len;
 use super::Queues;
+use crate::contract::{DeadLetter, Discarded};
 use crate::error_code::ErrorCode;
 use crate::partition::Replica;
 use crate::storage::Storage;
 use crate::time::earliest;
 use crate::turn::Turn;
+
+/// The most entries that wait for a driver to take them. [`crate::contract::QueueReport::discarded`] counts all.
+const DISCARDED_MAX: usize = 256;
 
 impl Queues {
     /// Continues one fetch, or else follows up on one queue.
@@ -70,6 +75,7 @@ impl Queues {
 
     pub(super) fn unload(&mut self, turn: &mut Turn, key: &QueueKey) {
         self.void_requests(turn, key);
+        self.report_discarded(turn, key);
         let Some(it) = self.all.remove(key) else {
             return;
         };
@@ -78,7 +84,7 @@ impl Queues {
         self.report.queues -= 1;
         self.report.open -= it.counted_open;
         self.report.bytes -= bytes_of(key, it.counted_open);
-        for pending in it.parked {
+        for pending in it.parked.into_keys() {
             self.wake(turn, pending, key.id);
         }
     }
@@ -98,13 +104,37 @@ impl Queues {
         }
     }
 
+    /// Reports the records that a queue has given up without a dead letter, in one entry for each cause.
+    fn report_discarded(&mut self, turn: &Turn, key: &QueueKey) {
+        let queue = self.all.get_mut(key).and_then(Hosted::queue_mut);
+        let all = queue.map_or(Vec::new(), Queue::take_discarded);
+        for cause in [DeadLetter::Rejected, DeadLetter::DeliveryLimit] {
+            let ranges = all.iter().filter(|it| it.dead_letter == Some(cause));
+            let ranges = ranges.map(|it| it.offsets.clone());
+            let records = ranges.clone().map(|it| len(&it)).sum();
+            let hull = ranges.reduce(|all, it| all.start.min(it.start)..all.end.max(it.end));
+            self.report.discarded += records;
+            if let Some(offsets) = hull.filter(|_| self.discarded.len() < DISCARDED_MAX) {
+                let topic = turn.image.topic_of(key.id);
+                self.discarded.push(Discarded {
+                    group: key.group.to_string(),
+                    topic: topic.map_or("", |it| it.name()).into(),
+                    partition: key.id,
+                    offsets,
+                    records,
+                    is_rejected: cause == DeadLetter::Rejected,
+                });
+            }
+        }
+    }
+
     fn poll(&mut self, turn: &mut Turn, storage: &Storage, key: &QueueKey) {
         let (now, is_full) = (self.clock.time(), self.is_full());
         let replica = self.leading(turn, storage, key);
         let (Ok(replica), Some(it)) = (replica, self.all.get_mut(key)) else {
             return;
         };
-        it.refresh(turn, key, replica, &mut self.report);
+        it.refresh(turn, key, replica, now, &mut self.report);
         let open = it.queue().map_or(0, Queue::open);
         let before = std::mem::replace(&mut it.counted_open, open);
         self.report.open = self.report.open + open - before;
@@ -120,7 +150,8 @@ impl Queues {
             if matches!(it.state, State::Fenced(_))
                 || it.plan(replica, 0, &budget, is_full, now).is_some()
             {
-                woken = it.parked.pop_first();
+                woken = it.draw_parked(&mut self.draws);
+                woken.and_then(|id| it.parked.remove(&id));
                 it.woken = woken;
             }
         }
@@ -137,6 +168,7 @@ impl Queues {
         if let Some(pending) = woken {
             self.wake(turn, pending, key.id);
         }
+        self.report_discarded(turn, key);
     }
 
     /// Ends a turn: ends the requests and locks that have timed out, and sends the saves that are due.
@@ -151,12 +183,12 @@ impl Queues {
                 continue;
             };
             it.timer_at = None;
-            it.refresh_config(turn, &key);
-            if let Some((queue, config)) = it
-                .queue_mut()
-                .filter(|it| it.0.next_expiry().is_some_and(|at| at <= now))
+            it.refresh_config(turn, &key, now);
+            if let Some((queue, mut cx)) = it
+                .attempts(now, &mut self.report)
+                .filter(|(queue, _)| queue.next_expiry().is_some_and(|at| at <= now))
             {
-                queue.expire(now, config, &mut self.report);
+                queue.expire(&mut cx);
             }
             if it.evict_at().is_some_and(|at| at <= now) {
                 self.unload(turn, &key);
@@ -175,6 +207,7 @@ impl Queues {
     /// Responds to all requests, and drops the locks without ending their attempts. A shutdown discards no record.
     pub fn stop(&mut self, turn: &mut Turn) {
         self.is_stopped = true;
+        self.leaving.clear();
         for key in Vec::from_iter(self.all.keys().cloned()) {
             self.unload(turn, &key);
         }

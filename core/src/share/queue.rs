@@ -1,82 +1,17 @@
 //! One group's state for one partition: which offsets are done, and the delivery counts and locks of the open ones.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::api::AcknowledgeType;
-use crate::contract::{DeadLetter, OpenRange, QueueReport, QueueValue, Worker};
-use crate::error_code::ErrorCode;
+use super::span::{len, push, AttemptContext, PendingId, Span, SpanState};
+use crate::api::{AcknowledgeType, OpenOffsets};
+use crate::contract::{OpenRange, QueueValue, Worker};
 use crate::image::ShareConfig;
 use crate::time::Instant;
 
-fn len(offsets: &Range<i64>) -> u64 {
-    (offsets.end - offsets.start).max(0) as u64
-}
-
 fn overlap(one: &Range<i64>, other: &Range<i64>) -> Range<i64> {
     one.start.max(other.start)..one.end.min(other.end)
-}
-
-#[derive(Clone, Debug, PartialEq)]
-struct Lock {
-    worker: Arc<Worker>,
-    /// `None` while the delivery waits for its save.
-    expires_at: Option<Instant>,
-}
-
-/// Consecutive open offsets with the same state and lock.
-#[derive(Clone, Debug, PartialEq)]
-struct Span {
-    range: OpenRange,
-    lock: Option<Lock>,
-}
-
-impl Span {
-    fn len(&self) -> u64 {
-        len(&self.range.offsets)
-    }
-
-    /// The holder, once the offsets have been delivered to it.
-    fn worker(&self) -> Option<&Worker> {
-        let lock = self.lock.as_ref().filter(|it| it.expires_at.is_some());
-        lock.map(|it| &*it.worker)
-    }
-
-    fn is_available(&self, budget: &Budget) -> bool {
-        self.lock.is_none() && self.range.dead_letter.is_some() == budget.takes_dead_letters
-    }
-
-    /// Returns how often the next delivery of these offsets is halved. The last attempt delivers a single one. So a record
-    /// that kills its worker takes no others with it to the delivery limit (KAFKA-17541).
-    fn halvings(&self, config: &ShareConfig) -> Option<u32> {
-        let (count, limit) = (self.range.count, config.delivery_limit);
-        match count {
-            _ if count == 0 || self.range.dead_letter.is_some() => None,
-            _ if count >= limit - 1 => Some(u64::BITS - 1),
-            _ => u32::try_from(count - (limit + 1) / 2).ok().map(|it| it + 1),
-        }
-    }
-
-    /// Returns whether the offsets stay open, as dead letters.
-    fn give_up(&mut self, cause: DeadLetter, config: &ShareConfig) -> bool {
-        (self.lock, self.range.dead_letter) = (None, Some(cause));
-        config.has_dead_letters
-    }
-
-    /// Ends an attempt that has not succeeded. Returns whether the offsets stay open.
-    fn release(&mut self, config: &ShareConfig, report: &mut QueueReport) -> bool {
-        self.lock = None;
-        if self.range.dead_letter.is_some() {
-            return config.has_dead_letters;
-        }
-        if self.range.count < config.delivery_limit {
-            return true;
-        }
-        report.exhausted += self.len();
-        self.give_up(DeadLetter::DeliveryLimit, config)
-    }
 }
 
 /// What a fetch may still acquire.
@@ -88,6 +23,13 @@ pub struct Budget {
     pub is_record_limit: bool,
     pub takes_dead_letters: bool,
     pub has_records: bool,
+}
+
+impl Budget {
+    fn may_take(&self, span: &Span) -> bool {
+        span.state == SpanState::Available
+            && span.range.dead_letter.is_some() == self.takes_dead_letters
+    }
 }
 
 /// The next read of a fetch.
@@ -108,6 +50,8 @@ pub struct Queue {
     open: u64,
     /// Counts the changes of the stored state, which does not include the locks.
     changes: u64,
+    /// The offsets that were given up without a dead letter, until they are reported.
+    discarded: Vec<OpenRange>,
 }
 
 impl Queue {
@@ -128,7 +72,7 @@ impl Queue {
         };
         for range in value.ranges()? {
             queue.open += len(&range.offsets);
-            push(&mut queue.spans, Span { range, lock: None });
+            push(&mut queue.spans, Span::available(range));
         }
         Some(queue)
     }
@@ -149,21 +93,32 @@ impl Queue {
     pub fn encode_ranges(&self) -> Bytes {
         let mut unlocked = Vec::new();
         for it in &self.spans {
-            let range = it.range.clone();
-            push(&mut unlocked, Span { range, lock: None });
+            push(&mut unlocked, Span::available(it.range.clone()));
         }
         QueueValue::encode_ranges(unlocked.iter().map(|it| &it.range))
     }
 
-    pub fn has_locks(&self) -> bool {
-        self.spans.iter().any(|it| it.lock.is_some())
+    /// Whether the queue has locks or delays, which only its memory holds.
+    pub fn has_soft_state(&self) -> bool {
+        self.spans.iter().any(|it| it.state != SpanState::Available)
     }
 
+    /// When the next lock or delay ends.
     pub fn next_expiry(&self) -> Option<Instant> {
-        self.spans
-            .iter()
-            .filter_map(|it| it.lock.as_ref()?.expires_at)
-            .min()
+        self.spans.iter().filter_map(Span::deadline).min()
+    }
+
+    pub fn take_discarded(&mut self) -> Vec<OpenRange> {
+        std::mem::take(&mut self.discarded)
+    }
+
+    /// Describes the open offsets for an operator.
+    pub fn describe(&self, now: Instant) -> impl Iterator<Item = OpenOffsets> + '_ {
+        self.spans.iter().map(move |it| OpenOffsets {
+            member_id: it.holder().map(|it| it.member.clone()),
+            remaining_ms: it.deadline().map_or(0, |at| at.millis_since(now) as i64),
+            ..it.range.describe()
+        })
     }
 
     /// The positions of the spans that overlap these offsets.
@@ -211,6 +166,8 @@ impl Queue {
                     push(&mut updated, piece);
                 } else {
                     (self.open, self.changes) = (self.open - piece.len(), self.changes + 1);
+                    self.discarded
+                        .extend(piece.range.dead_letter.map(|_| piece.range));
                 }
             }
         }
@@ -232,7 +189,7 @@ impl Queue {
         config: &ShareConfig,
     ) -> Option<Plan> {
         let later = &self.spans[self.window(&(from..i64::MAX))];
-        let (start, most, halvings) = match later.iter().find(|it| it.is_available(budget)) {
+        let (start, most, halvings) = match later.iter().find(|it| budget.may_take(it)) {
             Some(it) => {
                 let offsets = overlap(&it.range.offsets, &(from..i64::MAX));
                 (offsets.start, len(&offsets), it.halvings(config))
@@ -258,7 +215,7 @@ impl Queue {
         offsets: Range<i64>,
         plan: &Plan,
         budget: &Budget,
-        worker: &Arc<Worker>,
+        fetch: PendingId,
         config: &ShareConfig,
     ) -> (Vec<OpenRange>, bool) {
         let mut left = if budget.is_record_limit {
@@ -269,7 +226,7 @@ impl Queue {
         let (mut taken, mut is_complete) = (Vec::new(), true);
         for span in self.spans[self.window(&offsets)]
             .iter()
-            .filter(|it| it.is_available(budget))
+            .filter(|it| budget.may_take(it))
         {
             let wanted = overlap(&span.range.offsets, &offsets);
             let may_take = plan.is_throttled || span.halvings(config).is_none();
@@ -280,13 +237,9 @@ impl Queue {
                 break;
             }
         }
-        let lock = Some(Lock {
-            worker: worker.clone(),
-            expires_at: None,
-        });
         let mut acquired = Vec::new();
         self.update(&taken, |span, ()| {
-            span.lock.clone_from(&lock);
+            span.state = SpanState::Saving(fetch);
             span.range.count = span
                 .range
                 .count
@@ -315,119 +268,97 @@ impl Queue {
                 (self.end, self.open, self.changes) =
                     (range.offsets.end, self.open + count, self.changes + 1);
                 acquired.push(range.clone());
-                push(&mut self.spans, Span { range, lock });
+                let state = SpanState::Saving(fetch);
+                push(&mut self.spans, Span { range, state });
             }
             is_complete = count == unopened;
         }
         (acquired, is_complete)
     }
 
-    /// Starts the locks of offsets that [`Queue::acquire`] has returned, and that now leave for their holder.
-    pub fn deliver(&mut self, acquired: &[OpenRange], expires_at: Instant) {
+    /// Calls `change` for the offsets that [`Queue::acquire`] has returned to this fetch, and that it still has.
+    fn update_acquired(
+        &mut self,
+        acquired: &[OpenRange],
+        fetch: PendingId,
+        mut change: impl FnMut(&mut Span),
+    ) {
         let ranges = Vec::from_iter(acquired.iter().map(|it| (it.offsets.clone(), ())));
         self.update(&ranges, |span, ()| {
-            span.lock
-                .iter_mut()
-                .for_each(|it| it.expires_at = Some(expires_at));
+            if span.fetch() == Some(fetch) {
+                change(span);
+            }
             true
         });
     }
 
-    /// Frees offsets that [`Queue::acquire`] has returned, and that will not be delivered. Lowers their counts by `by`.
-    pub fn take_back(&mut self, acquired: &[OpenRange], by: i16) {
-        let ranges = Vec::from_iter(acquired.iter().map(|it| (it.offsets.clone(), ())));
-        self.update(&ranges, |span, ()| {
-            span.lock = None;
-            span.range.count -= if span.range.dead_letter.is_none() {
-                by
-            } else {
-                0
-            };
-            true
-        });
+    /// Moves the offsets of a fetch one step towards their worker.
+    pub fn advance(&mut self, acquired: &[OpenRange], fetch: PendingId, state: &SpanState) {
+        self.update_acquired(acquired, fetch, |it| it.state.clone_from(state));
     }
 
-    /// Whether this member holds all of these offsets.
-    fn is_held(&self, offsets: &Range<i64>, member: &str) -> bool {
+    /// Frees the offsets of a fetch that will not deliver them, and lowers their counts again.
+    pub fn take_back(&mut self, acquired: &[OpenRange], fetch: PendingId) {
+        self.update_acquired(acquired, fetch, Span::take_back);
+    }
+
+    /// Returns the parts of these offsets that this member does not hold.
+    pub fn not_held(&self, offsets: &Range<i64>, member: &str) -> Vec<Range<i64>> {
         let spans = self.spans[self.window(offsets)].iter();
-        let own = spans.filter(|it| it.worker().is_some_and(|it| it.member == member));
-        own.map(|it| len(&overlap(&it.range.offsets, offsets)))
-            .sum::<u64>()
-            == len(offsets)
+        let own = spans.filter(|it| it.holder().is_some_and(|it| it.member == member));
+        let (mut gaps, mut next) = (Vec::new(), offsets.start);
+        for span in own {
+            gaps.extend(Some(next..span.range.offsets.start).filter(|it| !it.is_empty()));
+            next = span.range.offsets.end;
+        }
+        gaps.extend(Some(next..offsets.end).filter(|it| !it.is_empty()));
+        gaps
     }
 
-    /// Applies all of a member's acknowledgements, or none. A renewed lock lasts until `renewed_until`.
+    /// Applies a member's acknowledgements to the offsets that it holds.
     pub fn acknowledge(
         &mut self,
         all: &[(Range<i64>, AcknowledgeType)],
         member: &str,
-        renewed_until: Instant,
-        config: &ShareConfig,
-        report: &mut QueueReport,
-    ) -> Result<(), ErrorCode> {
-        let is_valid = |(offsets, kind): &(Range<i64>, AcknowledgeType)| {
-            self.is_held(offsets, member) && (config.may_renew || *kind != AcknowledgeType::Renew)
-        };
-        if !all.iter().all(is_valid) {
-            return Err(ErrorCode::InvalidRecordState);
-        }
-        self.update(all, |span, kind| match kind {
-            AcknowledgeType::Renew => {
-                span.lock
-                    .iter_mut()
-                    .for_each(|it| it.expires_at = Some(renewed_until));
+        cx: &mut AttemptContext,
+    ) {
+        self.update(all, |span, kind| {
+            span.holder().is_none_or(|it| it.member != member) || span.acknowledge(kind, cx)
+        });
+    }
+
+    /// Releases the locks of the workers that `is_gone` names.
+    pub fn release_held(&mut self, is_gone: impl Fn(&Worker) -> bool, cx: &mut AttemptContext) {
+        self.update_in(0..self.end, |span| match &span.state {
+            SpanState::Locked(worker, _) if is_gone(worker) => span.release(cx),
+            _ => true,
+        });
+    }
+
+    /// Ends the locks and the delays whose time is over.
+    pub fn expire(&mut self, cx: &mut AttemptContext) {
+        self.update_in(0..self.end, |span| match span.state {
+            SpanState::Locked(_, at) if at <= cx.now => {
+                cx.report.timed_out += span.len();
+                span.fail(cx)
+            }
+            SpanState::Delayed(at) if at <= cx.now => {
+                span.state = SpanState::Available;
                 true
             }
-            AcknowledgeType::Release => {
-                report.released += span.range.dead_letter.map_or(span.len(), |_| 0);
-                span.release(config, report)
-            }
-            _ if span.range.dead_letter.is_some() => {
-                report.dead_lettered += if kind == AcknowledgeType::Accept {
-                    span.len()
-                } else {
-                    0
-                };
-                false
-            }
-            AcknowledgeType::Accept | AcknowledgeType::Gap => {
-                report.accepted += span.len();
-                false
-            }
-            AcknowledgeType::Reject => {
-                report.rejected += span.len();
-                span.give_up(DeadLetter::Rejected, config)
-            }
-        });
-        Ok(())
-    }
-
-    /// Releases the offsets that have been delivered to the holders that `is_gone` names.
-    pub fn release_held(
-        &mut self,
-        is_gone: impl Fn(&Worker) -> bool,
-        config: &ShareConfig,
-        report: &mut QueueReport,
-    ) {
-        self.update_in(0..self.end, |span| {
-            !span.worker().is_some_and(&is_gone) || {
-                report.released += span.len();
-                span.release(config, report)
-            }
+            _ => true,
         });
     }
 
-    /// Releases the offsets whose locks have timed out.
-    pub fn expire(&mut self, now: Instant, config: &ShareConfig, report: &mut QueueReport) {
+    /// Shortens the delays to what these configs would give a record that fails now.
+    pub fn shorten_delays(&mut self, now: Instant, config: &ShareConfig) {
         self.update_in(0..self.end, |span| {
-            span.lock
-                .as_ref()
-                .and_then(|it| it.expires_at)
-                .is_none_or(|at| at > now)
-                || {
-                    report.timed_out += span.len();
-                    span.release(config, report)
-                }
+            if let SpanState::Delayed(at) = &mut span.state {
+                *at = now
+                    .plus_millis(config.backoff_ms(span.range.count))
+                    .min(*at);
+            }
+            true
         });
     }
 
@@ -436,7 +367,7 @@ impl Queue {
     pub fn skip(&mut self, offsets: Range<i64>) -> u64 {
         let (open, end) = (self.open, self.end);
         self.update_in(offsets.clone(), |span| {
-            span.lock.is_some() || span.range.dead_letter.is_some()
+            span.is_acquired() || span.range.dead_letter.is_some()
         });
         if offsets.contains(&self.end) {
             (self.end, self.changes) = (offsets.end, self.changes + 1);
@@ -447,7 +378,7 @@ impl Queue {
     /// Finishes the dead letters that wait for a topic which their group no longer names.
     pub fn drop_dead_letters(&mut self) {
         self.update_in(0..self.end, |span| {
-            span.lock.is_some() || span.range.dead_letter.is_none()
+            span.is_acquired() || span.range.dead_letter.is_none()
         });
     }
 
@@ -475,16 +406,6 @@ impl Queue {
             self.spans.iter().map(Span::len).sum(),
             "open offsets are miscounted"
         );
-    }
-}
-
-/// Appends a span, or extends the last one.
-fn push(spans: &mut Vec<Span>, span: Span) {
-    match spans.last_mut() {
-        Some(last) if last.range.is_continued_by(&span.range) && last.lock == span.lock => {
-            last.range.offsets.end = span.range.offsets.end
-        }
-        _ => spans.push(span),
     }
 }
 

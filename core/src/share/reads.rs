@@ -1,10 +1,10 @@
 //! Reads a queue's records and looks up its start, by requests to its own shard.
 
 use super::batches::Acquisition;
-use super::hosted::{PendingId, QueueKey, State};
+use super::hosted::{QueueKey, State};
 use super::pending::{fetch_of, Part, Phase};
 use super::queue::{Plan, Queue};
-use super::{Queues, Read, FIRST_READ_TOKEN};
+use super::{PendingId, Queues, Read, FIRST_READ_TOKEN};
 use crate::api::{PartitionFetch, PartitionFetched, PartitionOffset, PartitionOffsetQuery};
 use crate::contract::{
     Internal, PartitionRequest, PartitionResult, ShardMessage, ShardParts, ShardRequest,
@@ -164,7 +164,7 @@ impl Queues {
         else {
             return;
         };
-        let Some((worker, fetch)) = fetch_of(&mut self.pending, id) else {
+        let Some((_, fetch)) = fetch_of(&mut self.pending, id) else {
             return;
         };
         if fetch.phase != Phase::Reading {
@@ -183,14 +183,14 @@ impl Queues {
             error => return self.leave(id, key.clone(), error),
         }
         let (config, had_records) = (&hosted.limits(is_full), fetch.budget.has_records);
-        let Some((queue, _)) = hosted.queue_mut() else {
+        let Some(queue) = hosted.queue_mut() else {
             return;
         };
         let acquisition = Acquisition {
             queue,
             budget: &mut fetch.budget,
             plan,
-            worker,
+            fetch: id,
             config,
             knobs: turn.knobs(),
         };

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use super::hosted::{PendingId, QueueKey, Waiter};
+use super::hosted::{QueueKey, Waiter};
 use super::pending::{acknowledge_response, Fetch, Part, PendingRequest, Phase};
-use super::Queues;
+use super::repeats::Sender;
+use super::{PendingId, Queues};
 use crate::api::AcknowledgeType;
 use crate::contract::{Acknowledgements, QueueRequest, ShardResponse, Worker};
 use crate::error_code::ErrorCode;
@@ -27,11 +28,21 @@ impl Queues {
     ) {
         self.begin(turn);
         match request {
-            QueueRequest::CloseConnection if !planted!(turn, CloseFreesOtherConnection) => {
-                self.release(turn, &worker, |it| *it == *worker)
+            QueueRequest::CloseConnection => {
+                let frees_all = planted!(turn, CloseFreesOtherConnection);
+                let is_gone = |it: &Worker| {
+                    it.member == worker.member && (it.conn == worker.conn || frees_all)
+                };
+                self.release(turn, &worker, is_gone, None)
             }
-            QueueRequest::CloseConnection | QueueRequest::CloseSession => {
-                self.release(turn, &worker, |it| it.member == worker.member)
+            QueueRequest::CloseSession {
+                undelivered_delay_ms,
+            } => {
+                let is_gone = |it: &Worker| it.member == worker.member;
+                self.release(turn, &worker, is_gone, undelivered_delay_ms)
+            }
+            QueueRequest::Delivered(partitions) => {
+                self.delivered(turn, caller, &worker, &partitions)
             }
             QueueRequest::Fetch(request) => {
                 self.cancel(turn, caller);
@@ -39,11 +50,15 @@ impl Queues {
                 self.fetches.insert(caller, pending);
                 self.runnable.push_back(pending);
             }
-            QueueRequest::Acknowledge(parts) => {
+            QueueRequest::Acknowledge {
+                parts,
+                undelivered_delay_ms,
+            } => {
                 let pending = self.open_request(caller, worker.clone(), None);
                 for (id, all) in parts {
                     let key = QueueKey::new(id, &worker.group);
-                    let outcome = self.acknowledge(turn, storage, &key, &worker, all);
+                    let outcome =
+                        self.acknowledge(turn, storage, &key, &worker, all, undelivered_delay_ms);
                     let part = Part {
                         id,
                         is_unsaved: outcome == Ok(true)
@@ -86,30 +101,45 @@ impl Queues {
         }
     }
 
-    /// Returns whether the acknowledgements have changed the stored state. Releases and renewals usually do not.
+    /// Applies all acknowledgements for one queue, or none. Returns whether their confirmation rests on the stored state.
+    /// That of releases and renewals usually does not.
     fn acknowledge(
         &mut self,
         turn: &mut Turn,
         storage: &Storage,
         key: &QueueKey,
         worker: &Worker,
-        all: Acknowledgements,
+        mut all: Acknowledgements,
+        undelivered_delay_ms: Option<u64>,
     ) -> Result<bool, ErrorCode> {
+        const NOT_HELD: ErrorCode = ErrorCode::InvalidRecordState;
         let replica = self.leading(turn, storage, key)?;
-        let hosted = self.all.get_mut(key).ok_or(ErrorCode::InvalidRecordState)?;
-        hosted.refresh(turn, key, replica, &mut self.report);
-        let (queue, config) = hosted.queue_mut().ok_or(ErrorCode::InvalidRecordState)?;
-        let (before, renewed_until) = (
-            queue.changes(),
-            self.clock.time().plus_millis(config.lock_ms),
-        );
-        queue.acknowledge(
-            &all,
-            &worker.member,
-            renewed_until,
-            config,
-            &mut self.report,
-        )?;
+        let hosted = self.all.get_mut(key).ok_or(NOT_HELD)?;
+        let (now, generation) = (self.clock.time(), hosted.generation);
+        hosted.refresh(turn, key, replica, now, &mut self.report);
+        let (queue, mut cx) = hosted.attempts(now, &mut self.report).ok_or(NOT_HELD)?;
+        let sender = |kind| Sender::new(generation, &worker.member, kind);
+        let mut is_repeat = false;
+        for (offsets, kind) in &all {
+            let not_held = queue.not_held(offsets, &worker.member);
+            let has_applied = |it| {
+                self.applied.contains(sender(*kind), it)
+                    && !planted!(turn, RepeatedAcknowledgementRefused)
+            };
+            if !not_held.iter().all(has_applied)
+                || (*kind == AcknowledgeType::Renew && !cx.config.may_renew)
+            {
+                return Err(NOT_HELD);
+            }
+            is_repeat |= !not_held.is_empty();
+        }
+        let before = queue.changes();
+        cx.undelivered_delay_ms = undelivered_delay_ms;
+        planted!(turn, RenewalIgnored => all.retain(|it| it.1 != AcknowledgeType::Renew));
+        queue.acknowledge(&all, &worker.member, &mut cx);
+        for (offsets, kind) in &all {
+            self.applied.insert(sender(*kind), offsets);
+        }
         let start = replica.log().start();
         if planted!(turn, AckBelowStartFinishesLater)
             && all
@@ -118,11 +148,18 @@ impl Queues {
         {
             queue.skip(start..queue.end() + 1);
         }
-        Ok(queue.changes() > before)
+        Ok(queue.changes() > before || is_repeat)
     }
 
     /// Releases the locks of a worker's group that `is_gone` names.
-    fn release(&mut self, turn: &Turn, worker: &Worker, is_gone: impl Fn(&Worker) -> bool) {
+    fn release(
+        &mut self,
+        turn: &Turn,
+        worker: &Worker,
+        is_gone: impl Fn(&Worker) -> bool,
+        undelivered_delay_ms: Option<u64>,
+    ) {
+        let now = self.clock.time();
         let from = self
             .by_group
             .range((worker.group.clone(), PartitionId::default())..);
@@ -131,9 +168,10 @@ impl Queues {
             let Some(hosted) = self.all.get_mut(&key) else {
                 continue;
             };
-            hosted.refresh_config(turn, &key);
-            if let Some((queue, config)) = hosted.queue_mut() {
-                queue.release_held(&is_gone, config, &mut self.report);
+            hosted.refresh_config(turn, &key, now);
+            if let Some((queue, mut cx)) = hosted.attempts(now, &mut self.report) {
+                cx.undelivered_delay_ms = undelivered_delay_ms;
+                queue.release_held(&is_gone, &mut cx);
                 self.touched.insert(key);
             }
         }

@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 
 use super::hosted::{QueueKey, State};
 use super::Queues;
-use crate::contract::peer::{Address, PeerMessage, QueueMessage};
-use crate::contract::{LogBounds, QueueDatagram, QueueSave, QueueSaved};
+use crate::contract::peer::{PeerMessage, QueueMessage};
+use crate::contract::{QueueDatagram, QueueSave, QueueSaved};
 use crate::datagrams::{leader_of, send, PARTITIONS_PER_DATAGRAM};
 use crate::error_code::ErrorCode;
 use crate::group::coordinator_of;
 use crate::ids::PartitionId;
+use crate::image::share_config::OffsetReset;
 use crate::storage::Storage;
 use crate::turn::Turn;
 
@@ -83,9 +84,14 @@ impl Queues {
             let generation = self.next_number();
             if let Some(hosted) = self.all.get_mut(&key) {
                 hosted.adopt(turn, response, replica, generation);
-                hosted.refresh(turn, &key, replica, &mut self.report);
+                hosted.refresh(turn, &key, replica, now, &mut self.report);
                 if matches!(hosted.state, State::Starting) {
-                    let reset = hosted.config.offset_reset;
+                    // The group has begun on the topic before any record of an added partition (KAFKA-20742).
+                    let reset = if response.is_added && !planted!(turn, AddedPartitionStartsAtEnd) {
+                        OffsetReset::Earliest
+                    } else {
+                        hosted.config.offset_reset
+                    };
                     self.start_lookup(turn, &key, reset, replica);
                 }
             }
@@ -94,29 +100,5 @@ impl Queues {
             self.part_ended(turn, waiter, ErrorCode::None);
         }
         self.touched.insert(key);
-    }
-
-    /// Tells a gateway where the logs that this shard leads begin and end, for the lag of queues.
-    pub fn send_bounds(
-        turn: &mut Turn,
-        storage: &Storage,
-        to: Address,
-        token: u64,
-        wanted: &[LogBounds],
-    ) {
-        let each = wanted.iter().map(|it| match storage.replica(it.id) {
-            Some(replica) if replica.leader_epoch() >= 0 => LogBounds {
-                id: it.id,
-                start: replica.log().start(),
-                high_watermark: replica.high_watermark(),
-            },
-            _ => *it,
-        });
-        let message = QueueDatagram {
-            token,
-            bounds: each.collect(),
-            ..Default::default()
-        };
-        send(turn, to, PeerMessage::Queues(QueueMessage(message)));
     }
 }

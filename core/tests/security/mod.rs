@@ -3,6 +3,7 @@
 mod admin;
 mod broker;
 mod logins;
+mod queues;
 mod quotas;
 mod requests;
 mod rights;

@@ -1,5 +1,6 @@
 //! Tests the APIs other than plain produce and fetch on one broker: configs, fetch sessions and groups.
 
+mod attempts;
 mod broker;
 mod compacted;
 mod configs;

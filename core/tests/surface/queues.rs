@@ -16,7 +16,7 @@ use crate::driver::assert_finds;
 const GROUP: (i8, &str) = (RESOURCE_GROUP, "g");
 
 /// Starts a broker whose only partition has a batch of ten records, and two workers.
-fn ten_records(group: &[(&str, &str)]) -> (Broker, Worker, Worker) {
+pub fn ten_records(group: &[(&str, &str)]) -> (Broker, Worker, Worker) {
     let mut broker = broker_with(1, &[], group);
     produce(&mut broker, 10);
     let [one, other] = [1, 2].map(|conn| Worker::join(&mut broker, conn));
@@ -71,7 +71,7 @@ fn the_acknowledgements_of_a_partition_apply_all_or_none() {
     );
     assert_eq!(one.acknowledge(broker, &[(0..4, Accept)]), OK);
     assert_eq!(
-        one.acknowledge(broker, &[(0..4, Accept)]),
+        one.acknowledge(broker, &[(0..4, Reject)]),
         InvalidRecordState
     );
 }
@@ -444,6 +444,77 @@ fn a_new_queue_begins_where_its_group_says() {
         acquired.extend(worker.fetch(broker, 1));
         assert_eq!(acquired[0], (start..start + 1, 1), "{reset}");
     }
+}
+
+#[test]
+fn an_added_partition_begins_at_its_log_start() {
+    assert_finds(Bug::AddedPartitionStartsAtEnd, || {
+        let broker = &mut broker_with(2, &[], &[("share.auto.offset.reset", "latest")]);
+        let mut worker = Worker {
+            partitions: vec![0],
+            ..Worker::join(broker, 1)
+        };
+        assert_eq!(worker.fetch(broker, 1), []);
+        let topics = vec![TopicGrowth {
+            name: "t".into(),
+            total: 3,
+            assignments: None,
+        }];
+        let grown = ask!(
+            broker,
+            CreatePartitions,
+            CreatePartitionsRequest {
+                topics,
+                ..Default::default()
+            }
+        );
+        assert_eq!(grown.topics[0].error, OK);
+        let batch = broker.batch(&[None; 3], b"job");
+        (1..3).for_each(|index| assert_eq!(broker.produce("t", index, &batch).error, OK));
+        broker.restart();
+        // Partition 1 was there when the group began.
+        for (index, expected) in [(1, vec![]), (2, vec![(0..3, 1)])] {
+            (worker.partitions, worker.session_epoch) = (vec![index], 0);
+            assert_eq!(worker.fetch(broker, 10), expected);
+        }
+    });
+}
+
+#[test]
+fn a_response_has_as_many_records_as_its_fetch_allows() {
+    let broker = &mut broker_with(1, &[], &[]);
+    let batch = broker.batch(&[None; 25], &[0; 20_000]);
+    (0..20).for_each(|_| assert_eq!(broker.produce("t", 0, &batch).error, OK));
+    let acquired = Worker::join(broker, 1).fetch(broker, 500);
+    assert!(acquired.into_iter().flat_map(|it| it.0).eq(0..500));
+}
+
+#[test]
+fn parked_fetches_take_turns_however_often_each_asks() {
+    let broker = &mut broker_with(1, &[], &[]);
+    let mut workers = [1, 2].map(|conn| Worker::join(broker, conn));
+    let mut calls = workers
+        .each_mut()
+        .map(|it| it.send_fetch(broker, 1, 30_000));
+    let mut jobs = [0; 2];
+    for _ in 0..100 {
+        // The first worker's fetches are short, so they are always the newest.
+        broker.pass(20);
+        if broker.is_answered(calls[0]) {
+            assert_eq!(acquired_in(&fetched(broker, calls[0])), []);
+            calls[0] = workers[0].send_fetch(broker, 1, 10);
+        }
+        produce(broker, 1);
+        let at = calls
+            .iter()
+            .position(|it| broker.is_answered(*it))
+            .expect("one is woken");
+        let (offsets, _) = acquired_in(&fetched(broker, calls[at])).remove(0);
+        assert_eq!(workers[at].acknowledge(broker, &[(offsets, Accept)]), OK);
+        calls[at] = workers[at].send_fetch(broker, 1, [10, 30_000][at]);
+        jobs[at] += 1;
+    }
+    assert!(jobs.iter().all(|it| *it >= 25), "{jobs:?}");
 }
 
 #[test]

@@ -247,6 +247,24 @@ fn where_there_is_no_room_only_a_session_that_is_not_used_gives_way() {
 }
 
 #[test]
+fn a_session_with_unknown_partitions_gives_way_at_once() {
+    let limits = Limits {
+        session_partitions: 12,
+        ..Limits::DEFAULT
+    };
+    let mut broker = Broker::with(&[], limits);
+    broker.create("t", 3, &[]);
+    let mut invented = Session {
+        conn: 2,
+        id: 0,
+        epoch: 0,
+    };
+    let response = invented.ask(&mut broker, fetch_of("u", &[(0, 0), (1, 0), (2, 0)]));
+    assert_ne!(response.session_id, 0);
+    assert_ne!(Session::begin(&mut broker, 4).id, 0);
+}
+
+#[test]
 fn no_session_holds_a_name_that_is_too_long_for_a_topic() {
     let (mut broker, mut session) = begun();
     for (length, is_granted) in [(249, true), (250, false)] {

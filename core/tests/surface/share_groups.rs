@@ -6,7 +6,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 use seedlog_core::message;
 
-use super::broker::{ask, Broker};
+use super::broker::{ask, fetch_of, Broker};
 use super::configs::{alter, set};
 use super::members::listed;
 use super::worker::*;
@@ -184,6 +184,131 @@ fn members_and_sessions_are_bounded() {
     assert_eq!(open(broker, 6), OK);
 }
 
+/// Starts a broker on which each shard has room for one share session of one partition.
+fn room_for_one_session() -> Broker {
+    let limits = Limits {
+        session_partitions: 2,
+        ..Limits::DEFAULT
+    };
+    let mut broker = Broker::with(&[], limits);
+    broker.create("t", 1, &[]);
+    prepare_group(&mut broker, &[]);
+    broker
+}
+
+#[test]
+fn the_refusal_of_a_session_takes_the_wait_of_its_fetch() {
+    let broker = &mut room_for_one_session();
+    assert_eq!(Worker::join(broker, 2).fetch(broker, 1), []);
+    let refused = Worker::join(broker, 4).send_fetch(broker, 1, 500);
+    broker.pass(250);
+    assert!(!broker.is_answered(refused));
+    assert_eq!(
+        fetched(broker, refused).error,
+        ErrorCode::ShareSessionLimitReached
+    );
+}
+
+#[test]
+fn the_sessions_of_consumers_take_no_room_from_workers() {
+    let limits = Limits {
+        session_partitions: 11,
+        ..Limits::DEFAULT
+    };
+    let broker = &mut Broker::with(&[], limits);
+    broker.create("t", 3, &[]);
+    prepare_group(broker, &[]);
+    let request = FetchRequest {
+        session_epoch: 0,
+        ..fetch_of("t", &[(0, 0), (1, 0), (2, 0)])
+    };
+    assert_ne!(ask!(broker, 2, Fetch, request).session_id, 0);
+    assert_eq!(Worker::join(broker, 4).fetch(broker, 1), []);
+}
+
+#[test]
+fn a_proxy_takes_no_partition_from_a_worker_and_blocks_no_operator() {
+    let broker = &mut broker_with(2, &[], &[]);
+    produce(broker, 3);
+    let mut worker = Worker::join(broker, 1);
+    let join = message!(ShareGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "w2".into(),
+        topic_names: Some(vec!["t".into()]),
+        is_proxy: true,
+    });
+    assert_eq!(ask!(broker, ShareGroupHeartbeat, join.clone()).error, OK);
+    assert_eq!(worker.heartbeat(broker), OK);
+    assert_eq!(
+        (&worker.partitions[..], described(broker).members.len()),
+        (&[0, 1][..], 1)
+    );
+    let mut proxy = Worker {
+        name: "w2".into(),
+        conn: 2,
+        ..worker.clone()
+    };
+    worker.leave(broker);
+    assert_eq!(proxy.fetch(broker, 10), [(0..3, 1)]);
+    assert_eq!(described(broker).state, "Empty");
+    assert_eq!(reset(broker, 1), OK);
+    assert_eq!(ask!(broker, ShareGroupHeartbeat, join).error, OK);
+    assert_eq!(delete_group(broker), OK);
+}
+
+#[test]
+fn a_member_that_beats_once_a_second_outlives_a_shorter_session() {
+    let group = [
+        ("share.heartbeat.interval.ms", "500"),
+        ("share.session.timeout.ms", "1000"),
+    ];
+    let broker = &mut broker_with(1, &[], &group);
+    let mut worker = Worker::join(broker, 1);
+    broker.pass(1_500);
+    assert_eq!(worker.heartbeat(broker), OK);
+    broker.pass(3_500);
+    assert_eq!(worker.heartbeat(broker), ErrorCode::UnknownMemberId);
+}
+
+#[test]
+fn kafkas_configs_of_share_groups_and_dead_letters_are_accepted() {
+    let broker = &mut broker_with(1, &[], &[("share.assignment.interval.ms", "1000")]);
+    broker.create(
+        "dlq.g",
+        1,
+        &[("errors.deadletterqueue.group.enable", "true")],
+    );
+    set(
+        broker,
+        BROKERS,
+        "errors.deadletterqueue.auto.create.topics.enable",
+        "false",
+    );
+    let name = |broker: &mut Broker, topic| {
+        alter(
+            broker,
+            (RESOURCE_GROUP, "g"),
+            &[(OPERATION_SET, "errors.deadletterqueue.topic.name", topic)],
+        )
+    };
+    assert_eq!(name(broker, "dlq.g"), OK);
+    set(
+        broker,
+        BROKERS,
+        "errors.deadletterqueue.topic.name.prefix",
+        "dead-",
+    );
+    let errors = ["dlq.g", "dlq.h", "dead-g"].map(|it| name(broker, it));
+    assert_eq!(errors, [OK, ErrorCode::InvalidConfig, OK]);
+    set(
+        broker,
+        BROKERS,
+        "errors.deadletterqueue.topic.name.prefix",
+        "",
+    );
+    assert_eq!(name(broker, "__consumer_offsets"), ErrorCode::InvalidConfig);
+}
+
 #[test]
 fn full_memory_admits_no_new_queue_and_lets_the_others_drain() {
     let group = [("share.partition.max.record.locks", "10000")];
@@ -221,7 +346,10 @@ fn invalid_configs_are_refused() {
         ("share.delivery.count.limit", "0"),
         ("share.record.lock.duration.ms", "0"),
         ("share.heartbeat.interval.ms", "45000"),
+        ("share.retry.backoff.ms", "-1"),
+        ("share.assignment.interval.ms", "soon"),
         ("errors.deadletterqueue.topic.name", "payments"),
+        ("errors.deadletterqueue.topic.name", "dlq.a b"),
     ] {
         let error = alter(
             broker,

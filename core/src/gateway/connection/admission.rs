@@ -61,7 +61,7 @@ impl Gateway {
     /// commit, so they could fill the reserve for good and starve new connections.
     fn is_proven(&self, conn: ConnId) -> bool {
         self.conns.get(&conn).is_some_and(Connection::is_proven)
-            && !self.share_sessions.contains_key(&conn)
+            && self.share_sessions.get(conn).is_none()
     }
 
     /// Gives the next connection on the work list its turn. Returns false if there is none.

@@ -18,13 +18,20 @@ use crate::turn::Turn;
 
 /// When the cache is full, a new session evicts one that was unused for so long, as in Kafka.
 const UNUSED_MS: u64 = 120_000;
+/// The errors of a partition that its client may not read, or that does not exist.
+const NOT_SERVED: [ErrorCode; 3] = [
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::UnknownTopicId,
+    ErrorCode::UnknownTopicOrPartition,
+];
 
 #[derive(Clone, Debug)]
 struct Entry {
     id: i32,
     /// The epoch that the next fetch must carry.
     epoch: i32,
-    used_at: Instant,
+    /// From when a new session may evict this one.
+    evictable_at: Instant,
     session: Box<FetchSession>,
 }
 
@@ -34,7 +41,7 @@ pub struct SessionCache {
     of: DenseMap<ConnId, Entry>,
     /// The sessions without a fetch in flight. Only those can be evicted.
     by_use: BTreeSet<(Instant, ConnId)>,
-    /// The total weight of all sessions, share sessions included.
+    /// The total weight of all sessions.
     weight: u64,
     last_id: i32,
 }
@@ -58,7 +65,7 @@ impl SessionCache {
 
     fn take(&mut self, conn: ConnId) -> Option<Entry> {
         let entry = self.of.remove(&conn)?;
-        self.by_use.remove(&(entry.used_at, conn));
+        self.by_use.remove(&(entry.evictable_at, conn));
         self.weight -= entry.session.weight();
         Some(entry)
     }
@@ -76,24 +83,13 @@ impl SessionCache {
         };
         while self.weight > left {
             match self.by_use.first().copied() {
-                Some((used_at, oldest)) if used_at.plus_millis(UNUSED_MS) <= turn.now.mono => {
+                Some((evictable_at, oldest)) if evictable_at <= turn.now.mono => {
                     self.close(turn, oldest)
                 }
                 _ => return false,
             }
         }
         true
-    }
-
-    /// Reserves the weight of a share session, if it fits.
-    pub fn reserve(&mut self, turn: &mut Turn, weight: u64) -> bool {
-        let fits = self.make_space(turn, weight);
-        self.weight += if fits { weight } else { 0 };
-        fits
-    }
-
-    pub fn release(&mut self, weight: u64) {
-        self.weight -= weight;
     }
 
     /// Takes the session that the request continues, or creates the one that it starts.
@@ -118,7 +114,7 @@ impl SessionCache {
                 Ok(Some(Entry {
                     id: self.last_id,
                     epoch: 0,
-                    used_at: turn.now.mono,
+                    evictable_at: turn.now.mono,
                     session: Box::new(FetchSession::new(conn, request.by_id)),
                 }))
             }
@@ -196,8 +192,12 @@ impl SessionCache {
         entry
             .session
             .respond(turn, &mut response.topics, is_incremental);
-        entry.used_at = turn.now.mono;
-        self.by_use.insert((entry.used_at, conn));
+        // Anybody can name partitions that are denied or unknown, so such a session must displace no other.
+        let mut results = response.topics.iter().flat_map(|it| &it.partitions);
+        let is_protected = results.all(|it| !NOT_SERVED.contains(&it.error));
+        let protected_ms = if is_protected { UNUSED_MS } else { 0 };
+        entry.evictable_at = turn.now.mono.plus_millis(protected_ms);
+        self.by_use.insert((entry.evictable_at, conn));
     }
 
     /// The connections that have a session.

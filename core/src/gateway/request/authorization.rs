@@ -72,7 +72,7 @@ impl Gateway {
         if let Some(event) = rights.into_audit(api) {
             self.audit(turn, conn, event);
         }
-        // A client without rights must not keep a part of `max.fetch.session.partitions`.
+        // A client that may not read its group keeps no session.
         if matches!(checked, Checked::Answered(Response::ShareFetch(_))) {
             self.close_share_session(turn, conn);
         }

@@ -1,9 +1,9 @@
-//! Asks the leaders of a group's partitions for their high watermarks, to add the lag to DescribeShareGroupOffsets.
+//! Asks the leaders of a group's partitions for their high watermarks and locks, to complete DescribeShareGroupOffsets.
 
 use std::collections::BTreeMap;
 
 use super::state::Lags;
-use crate::api::DescribeShareGroupOffsetsResponse;
+use crate::api::{DescribeShareGroupOffsetsResponse, ShareGroupOffsets};
 use crate::contract::peer::{Address, PeerMessage, QueueMessage};
 use crate::contract::{LogBounds, QueueDatagram};
 use crate::datagrams::{leader_of, send, PARTITIONS_PER_DATAGRAM};
@@ -14,6 +14,11 @@ use crate::turn::Turn;
 
 /// The lag of a partition whose leader is silent for so long is unknown.
 const WAIT_MS: u64 = 1_000;
+
+fn lists_open_offsets(group: &ShareGroupOffsets) -> bool {
+    let mut queues = group.topics.iter().flat_map(|it| &it.partitions);
+    queues.any(|it| !it.open_offsets.is_empty())
+}
 
 impl Gateway {
     /// Continues a request whose coordinators have all responded.
@@ -41,7 +46,12 @@ impl Gateway {
                 }
             }
         }
+        let group = match &response.groups[..] {
+            [it] if lists_open_offsets(it) => Some(it.group_id.clone()),
+            _ => None,
+        };
         let mut lags = Box::new(Lags {
+            open_offsets: BTreeMap::new(),
             response,
             missing: bounds.len(),
             bounds,
@@ -63,6 +73,7 @@ impl Gateway {
                 let message = QueueDatagram {
                     token,
                     bounds_wanted: some.to_vec(),
+                    group: group.clone(),
                     ..Default::default()
                 };
                 send(turn, leader, PeerMessage::Queues(QueueMessage(message)));
@@ -71,12 +82,16 @@ impl Gateway {
     }
 
     /// Takes a leader's response. The last one completes the request.
-    pub fn bounds_arrived(&mut self, turn: &mut Turn, token: u64, all: &[LogBounds]) {
+    pub fn leader_described(&mut self, turn: &mut Turn, message: &QueueDatagram) {
+        let token = message.token;
         let Some(Awaited::Lags(lags)) = self.in_flight.get_mut(&token).map(|it| &mut it.awaits)
         else {
             return;
         };
-        for it in all {
+        for it in &message.descriptions {
+            lags.open_offsets.insert(it.id, it.ranges.clone());
+        }
+        for it in &message.bounds {
             if let Some(known @ None) = lags.bounds.get_mut(&it.id) {
                 (*known, lags.missing) = (Some(*it), lags.missing - 1);
             }

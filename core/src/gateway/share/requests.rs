@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::acknowledgements::parse;
-use super::sessions::{by_partition, ShareSession};
-use super::state::{Round, ShareState};
+use super::sessions::by_partition;
+use super::state::{Refusal, Round, ShareState};
 use crate::api::*;
 use crate::contract::{
     Acknowledgements, Internal, Origin, QueueFetch, QueueRequest, ShardMessage, Worker,
@@ -25,7 +25,6 @@ const CLOSES: i32 = -1;
 /// The longest member id, as in Kafka. Every lock may hold one.
 const MEMBER_ID_MAX: usize = 36;
 
-type Refusal = (ErrorCode, &'static str);
 /// The valid acknowledgements of a request, by shard.
 type Sends = BTreeMap<ShardId, Vec<(PartitionId, Acknowledgements)>>;
 
@@ -81,6 +80,16 @@ fn check_fetch(request: &ShareFetchRequest) -> Result<(), Refusal> {
     Err((ErrorCode::InvalidRequest, why))
 }
 
+fn limits_of(request: &ShareFetchRequest) -> QueueFetch {
+    QueueFetch {
+        max_records: u64::try_from(request.max_records).unwrap_or(0),
+        max_bytes: usize::try_from(request.max_bytes).unwrap_or(0),
+        is_record_limit: request.acquire_mode == 1,
+        takes_dead_letters: request.takes_dead_letters,
+        ..Default::default()
+    }
+}
+
 fn resolve(turn: &Turn, topic: Uuid, index: i32) -> Result<PartitionId, ErrorCode> {
     let known = turn
         .image
@@ -107,7 +116,10 @@ fn split(turn: &Turn, state: &mut ShareState, topics: Vec<ShareTopic>, may_renew
             }
         };
         let shard = ShardId(shard_of(id, turn.config.shards));
-        if it.is_fetched {
+        state.limits.all_partitions += u32::from(it.is_fetched);
+        if it.is_fetched && it.has_stale_rights {
+            state.result(topic, index).error = ErrorCode::NotLeaderOrFollower;
+        } else if it.is_fetched {
             route.entry(shard).or_default().push((id, it.is_added));
         }
         if it.is_added || !state.is_fetch {
@@ -171,27 +183,13 @@ impl Gateway {
         self.send_to_controller(turn, in_flight, Request::UpdateFeatures(first));
     }
 
-    fn take_share_session(&mut self, conn: ConnId) -> Option<ShareSession> {
-        let session = self.share_sessions.remove(&conn)?;
-        self.sessions.release(session.weight());
-        Some(session)
-    }
-
-    /// Frees the locks that a member has got on its connection. An HTTP client's locks outlive its request.
-    pub(super) fn release_locks(&self, turn: &mut Turn, worker: &Arc<Worker>) {
-        if self
-            .conns
-            .get(&worker.conn)
-            .is_some_and(|it| it.listener != Origin::PROXIED)
-        {
-            tell_shards(turn, worker, &QueueRequest::CloseConnection);
-        }
-    }
-
-    /// Ends the connection's share session, if it has one.
+    /// Ends the connection's share session, if it has one, and frees the locks that its member has got there. An HTTP
+    /// client's locks outlive its request.
     pub fn close_share_session(&mut self, turn: &mut Turn, conn: ConnId) {
-        if let Some(session) = self.take_share_session(conn) {
-            self.release_locks(turn, session.worker());
+        let connection = self.conns.get(&conn);
+        let frees_locks = connection.is_some_and(|it| it.listener != Origin::PROXIED);
+        if let Some(session) = self.share_sessions.remove(conn).filter(|_| frees_locks) {
+            tell_shards(turn, session.worker(), &QueueRequest::CloseConnection);
         }
     }
 
@@ -209,10 +207,7 @@ impl Gateway {
         let conn = in_flight.conn;
         let worker = worker_of(turn, conn, &request.group_id, &request.member_id)?;
         check_fetch(request)?;
-        let is_own = self
-            .share_sessions
-            .get(&conn)
-            .is_some_and(|it| *it.worker() == worker);
+        let is_own = self.share_sessions.has(&worker);
         if !is_own && request.session_epoch != OPENS {
             return Err((
                 ErrorCode::ShareSessionNotFound,
@@ -221,75 +216,63 @@ impl Gateway {
         }
         if !is_own {
             self.close_share_session(turn, conn);
+        } else if request.session_epoch == OPENS {
+            self.share_sessions.remove(conn);
         }
-        let continued = self
-            .take_share_session(conn)
-            .filter(|_| request.session_epoch != OPENS);
-        let mut session = continued.unwrap_or_else(|| ShareSession::new(worker));
+        let session = self.share_sessions.enter(worker);
         session.update(&mut request.topics, &request.forgotten);
-        if !self.sessions.reserve(turn, session.weight()) {
-            self.release_locks(turn, session.worker());
-            return Err((
-                ErrorCode::ShareSessionLimitReached,
-                "max.fetch.session.partitions is reached",
-            ));
-        }
         // The request now holds every partition of the session.
         self.pools.requests.give(in_flight.held);
-        in_flight.held += 2 * ELEMENT_BYTES * session.weight();
+        in_flight.held += 2 * ELEMENT_BYTES * (1 + session.partitions());
         self.pools.requests.take(in_flight.held);
-        self.share_sessions.insert(conn, session);
         Ok(())
     }
 
+    /// Starts a ShareFetch, which has lost the topics that its client may not read.
     pub fn begin_share_fetch(
         &mut self,
         turn: &mut Turn,
-        in_flight: InFlight,
+        mut in_flight: InFlight,
         request: ShareFetchRequest,
     ) {
-        let wait = self.wait_ms(turn, in_flight.conn, request.max_wait_ms);
-        let is_leaving = self.is_leaving(in_flight.conn);
-        let session = self.share_sessions.get_mut(&in_flight.conn);
-        let session =
-            match check_level(turn).and(session.ok_or((ErrorCode::ShareSessionNotFound, ""))) {
-                Ok(session) => session,
+        let conn = in_flight.conn;
+        let session = self.share_sessions.get(conn);
+        let worker = session.map(|it| it.worker().clone());
+        let mut state =
+            match check_level(turn).and(worker.ok_or((ErrorCode::ShareSessionNotFound, ""))) {
+                Ok(worker) => ShareState::new(worker, true),
                 Err((error, why)) => {
-                    return self.finish(
-                        turn,
-                        in_flight,
-                        Request::ShareFetch(request).refusal(error, why),
-                    )
+                    let response = Request::ShareFetch(request).refusal(error, why);
+                    return self.finish(turn, in_flight, response);
                 }
             };
-        let mut state = ShareState::new(session.worker().clone(), true);
-        let sends = split(turn, &mut state, request.topics, request.is_renew_ack);
-        state.limits = QueueFetch {
-            max_records: u64::try_from(request.max_records).unwrap_or(0),
-            max_bytes: usize::try_from(request.max_bytes).unwrap_or(0),
-            is_record_limit: request.acquire_mode == 1,
-            takes_dead_letters: request.takes_dead_letters,
-            ..Default::default()
-        };
-        let closes = request.session_epoch == CLOSES;
-        if state.limits.max_records == 0 || state.limits.max_bytes == 0 || closes || is_leaving {
-            state.route.clear();
-        } else {
-            session.rotate(&mut state.route);
+        state.limits = limits_of(&request);
+        let mut closes = request.session_epoch == CLOSES;
+        let mut sends = split(turn, &mut state, request.topics, request.is_renew_ack);
+        let limits = &state.limits;
+        let fetches =
+            limits.max_records > 0 && limits.max_bytes > 0 && !closes && !self.is_leaving(conn);
+        let most = turn.config.limits.session_partitions;
+        // The refusal waits like a fetch without records, because clients would repeat it at once.
+        if let Some(why) = self
+            .share_sessions
+            .charge(conn, limits.all_partitions.into(), most)
+        {
+            self.close_share_session(turn, conn);
+            state.refusal = Some((ErrorCode::ShareSessionLimitReached, why));
+            (sends, closes) = (Sends::new(), false);
+        }
+        match self.share_sessions.get_mut(conn).filter(|_| fetches) {
+            Some(session) => session.rotate(&mut state.route),
+            None => state.route.clear(),
+        }
+        let wait = self.wait_ms(turn, conn, request.max_wait_ms);
+        state.last = wait == 0 || request.takes_dead_letters;
+        if fetches {
             state.round = Round::Waiting;
         }
-        state.last = wait == 0 || request.takes_dead_letters;
-        let deadline = (state.round == Round::Waiting && !state.last).then(|| turn.after_ms(wait));
-        self.start_share(
-            turn,
-            InFlight {
-                deadline,
-                ..in_flight
-            },
-            state,
-            sends,
-            closes,
-        );
+        in_flight.deadline = (fetches && !state.last).then(|| turn.after_ms(wait));
+        self.start_share(turn, in_flight, state, sends, closes);
     }
 
     /// Starts a ShareAcknowledge. It needs no session, because franz-go sends it on a second connection.
@@ -317,6 +300,7 @@ impl Gateway {
                 )
             }
         };
+        state.undelivered_delay_ms = u64::try_from(request.undelivered_delay_ms).ok();
         let sends = split(turn, &mut state, request.topics, request.is_renew_ack);
         self.start_share(
             turn,
@@ -336,25 +320,35 @@ impl Gateway {
         sends: Sends,
         closes: bool,
     ) {
-        let worker = state.worker.clone();
+        let (worker, undelivered_delay_ms) = (state.worker.clone(), state.undelivered_delay_ms);
         let token = self.open_request(InFlight {
             awaits: Awaited::Share(state.into()),
             pending: sends.len(),
             ..in_flight
         });
         for (shard, parts) in sends {
-            let request = Internal::Queues(worker.clone(), QueueRequest::Acknowledge(parts));
-            self.send_request(turn, shard, token, request.into());
+            let request = QueueRequest::Acknowledge {
+                parts,
+                undelivered_delay_ms,
+            };
+            self.send_request(
+                turn,
+                shard,
+                token,
+                Internal::Queues(worker.clone(), request).into(),
+            );
         }
         if closes {
-            if self
-                .share_sessions
-                .get(&worker.conn)
-                .is_some_and(|it| *it.worker() == worker)
-            {
-                self.take_share_session(worker.conn);
+            if self.share_sessions.has(&worker) {
+                self.share_sessions.remove(worker.conn);
             }
-            tell_shards(turn, &worker, &QueueRequest::CloseSession);
+            tell_shards(
+                turn,
+                &worker,
+                &QueueRequest::CloseSession {
+                    undelivered_delay_ms,
+                },
+            );
         }
         self.start_share_round(turn, token);
     }

@@ -3,17 +3,39 @@
 //! A plain fetch asks all shards at once, and cuts the excess. Here that would lock records which nobody gets.
 
 use super::state::{Round, ShareState};
-use crate::api::Response;
+use crate::api::{Response, ShareTopicFetched};
 use crate::contract::{Internal, QueueFetch, QueueRequest, ShardMessage};
 use crate::gateway::fetch::shards::FetchShards;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::gateway::Gateway;
+use crate::ids::{ConnId, PartitionId, RequestId};
 use crate::image::ShareConfig;
 use crate::turn::Turn;
 
-/// The most bytes of one response, apart from its first batch. A fetch holds its records while its save is committed, so
-/// many members with Java's limit of 50 MiB would keep plain consumers waiting.
-const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// The bytes of records that a round may always take.
+const ROUND_BYTES_MIN: u64 = 1 << 20;
+
+/// The partitions whose records are in these responses.
+fn delivered_in(replies: &[(ConnId, RequestId, Response)]) -> Vec<PartitionId> {
+    let mut all = Vec::new();
+    for (_, _, response) in replies {
+        let Response::ShareFetch(response) = response else {
+            continue;
+        };
+        for ShareTopicFetched {
+            topic_id,
+            partitions,
+        } in &response.topics
+        {
+            let delivered = partitions.iter().filter(|it| !it.acquired.is_empty());
+            all.extend(delivered.map(|it| PartitionId {
+                topic: *topic_id,
+                index: it.index as u32,
+            }));
+        }
+    }
+    all
+}
 
 impl Gateway {
     fn share_state(&mut self, token: u64) -> Option<(&mut ShareState, &mut usize)> {
@@ -29,6 +51,8 @@ impl Gateway {
 
     /// Reserves memory for a round, and asks its first shard.
     pub fn start_share_round(&mut self, turn: &mut Turn, token: u64) {
+        // A fetch holds its records while its save is committed. So it leaves half of the free memory to the others.
+        let affordable = ROUND_BYTES_MIN.max(self.pools.fetches.spare() / 2);
         let Some((state, _)) = self
             .share_state(token)
             .filter(|it| it.0.round == Round::Waiting)
@@ -41,7 +65,7 @@ impl Gateway {
         let limits = &mut state.limits;
         limits.max_bytes = limits
             .max_bytes
-            .min(RESPONSE_BYTES_MAX)
+            .min(affordable as usize)
             .min(turn.config.limits.fetch_max_bytes);
         let reserved = largest_batch.map_or(0, |it| it + limits.max_bytes as u64);
         (state.reserved, state.woken) = (reserved, false);
@@ -104,14 +128,13 @@ impl Gateway {
         match (response, state.round) {
             (Response::ShareFetch(it), Round::Asking(position) | Round::Saving(position)) => {
                 let (delivered, shard) = (state.put_fetched(it), state.route[position].0);
-                let worker = state.worker.clone();
-                let goes_on = !state.gone && state.round == Round::Asking(position);
-                match (delivered, self.share_sessions.get_mut(&worker.conn)) {
-                    (None, _) if goes_on => return self.ask_shard(turn, token, position + 1),
-                    (None, _) => {}
-                    (Some(last), Some(session)) => session.note_delivery(shard, last),
-                    // The connection's close may have reached the shard before the delivery.
-                    (Some(_), None) => self.release_locks(turn, &worker),
+                let conn = state.worker.conn;
+                if delivered.is_none() && !state.gone && state.round == Round::Asking(position) {
+                    return self.ask_shard(turn, token, position + 1);
+                }
+                state.delivering = delivered.map(|_| shard);
+                if let Some((last, session)) = delivered.zip(self.share_sessions.get_mut(conn)) {
+                    session.note_delivery(shard, last);
                 }
                 self.end_share_rounds(turn, token);
             }
@@ -136,20 +159,42 @@ impl Gateway {
         self.finish_share(turn, token);
     }
 
-    /// Responds once the rounds are over and all acknowledgements have their outcome.
+    /// Responds once the rounds are over and all acknowledgements have their outcome. The check of rights may still
+    /// withhold records, so their shard then learns which of them have left.
     fn finish_share(&mut self, turn: &mut Turn, token: u64) {
+        let conn = self.in_flight.get(&token).map(|it| it.conn);
+        let is_leaving = conn.is_some_and(|it| self.is_leaving(it));
         let Some((state, 0)) = self
             .share_state(token)
             .filter(|it| it.0.round == Round::Done)
         else {
             return;
         };
+        let (worker, delivering) = (state.worker.clone(), state.delivering);
+        let earlier_replies = turn.out.replies.len();
         if state.gone {
-            return self.drop_request(turn, token);
+            self.drop_request(turn, token);
+        } else {
+            // A client that has closed its side has usually exited.
+            if is_leaving {
+                state.withhold();
+            }
+            let lock_ms = ShareConfig::of(turn.image, &worker.group).lock_ms;
+            let response = state.take_response(lock_ms as i32);
+            self.reply(turn, token, response);
         }
-        let lock_ms = ShareConfig::of(turn.image, &state.worker.group).lock_ms;
-        let response = state.take_response(lock_ms as i32);
-        self.reply(turn, token, response);
+        if let Some(shard) = delivering {
+            let request =
+                QueueRequest::Delivered(delivered_in(&turn.out.replies[earlier_replies..]));
+            let message = ShardMessage::Ask {
+                token,
+                conn: worker.conn,
+                // The message must not wait for metadata, or the close of the connection could overtake it.
+                metadata: i64::MIN,
+                ask: Internal::Queues(worker, request).into(),
+            };
+            turn.send_to_shard(shard, message);
+        }
     }
 
     /// Starts another round, because a queue has a record for the fetch.

@@ -7,10 +7,13 @@ use std::sync::Arc;
 
 use crate::api::{PartitionsById, SharePartition, ShareTopic};
 use crate::contract::Worker;
-use crate::ids::{PartitionId, ShardId, Uuid};
+use crate::ids::{ConnId, PartitionId, ShardId, Uuid};
 
 /// The bytes that one unit of `max.fetch.session.partitions` stands for.
 const UNIT_BYTES: u64 = 400;
+/// The most partitions of a session that are denied or unknown. They are not charged, so that nobody can shut workers
+/// out by naming them.
+const UNSERVED_MAX: u64 = 1_000;
 
 /// The partitions of a fetch on each shard, in the order in which they are tried. See [`crate::contract::QueueFetch`].
 pub type Route = Vec<(ShardId, Vec<(PartitionId, bool)>)>;
@@ -53,15 +56,70 @@ pub struct ShareSession {
     fetches: usize,
     /// The partition of each shard that has delivered last.
     delivered: BTreeMap<ShardId, PartitionId>,
+    /// What the session counts towards `max.fetch.session.partitions`.
+    weight: u64,
+}
+
+/// The share sessions of one shard's connections. They have a budget of their own, because a consumer can fetch
+/// without a session, and a worker cannot.
+#[derive(Clone, Debug, Default)]
+pub struct ShareSessions {
+    of: BTreeMap<ConnId, ShareSession>,
+    weight: u64,
+}
+
+impl ShareSessions {
+    pub fn get(&self, conn: ConnId) -> Option<&ShareSession> {
+        self.of.get(&conn)
+    }
+
+    pub fn get_mut(&mut self, conn: ConnId) -> Option<&mut ShareSession> {
+        self.of.get_mut(&conn)
+    }
+
+    /// Whether this worker's connection has a session of that worker.
+    pub fn has(&self, worker: &Worker) -> bool {
+        self.get(worker.conn)
+            .is_some_and(|it| *it.worker == *worker)
+    }
+
+    pub fn connections(&self) -> impl Iterator<Item = &ConnId> {
+        self.of.keys()
+    }
+
+    /// Returns the session of this worker's connection, which is opened if there is none.
+    pub fn enter(&mut self, worker: Arc<Worker>) -> &mut ShareSession {
+        let entry = self.of.entry(worker.conn);
+        entry.or_insert_with(|| ShareSession::new(worker))
+    }
+
+    pub fn remove(&mut self, conn: ConnId) -> Option<ShareSession> {
+        let session = self.of.remove(&conn)?;
+        self.weight -= session.weight;
+        Some(session)
+    }
+
+    /// Charges a session for the number of its partitions that are `served`. Returns why it must end, if it must.
+    pub fn charge(&mut self, conn: ConnId, served: u64, most: u64) -> Option<&'static str> {
+        let session = self.of.get_mut(&conn)?;
+        let weight = 1 + served + session.worker.group.len() as u64 / UNIT_BYTES;
+        self.weight = self.weight - session.weight + weight;
+        session.weight = weight;
+        if session.partitions() > served + UNSERVED_MAX {
+            return Some("the session has more than 1000 partitions that are denied or unknown");
+        }
+        (self.weight > most).then_some("max.fetch.session.partitions is reached")
+    }
 }
 
 impl ShareSession {
-    pub fn new(worker: Arc<Worker>) -> ShareSession {
+    fn new(worker: Arc<Worker>) -> ShareSession {
         ShareSession {
             fetches: crc32c::crc32c(worker.member.as_bytes()) as usize,
             worker,
             partitions: BTreeSet::new(),
             delivered: BTreeMap::new(),
+            weight: 0,
         }
     }
 
@@ -69,9 +127,8 @@ impl ShareSession {
         &self.worker
     }
 
-    /// What the session counts towards `max.fetch.session.partitions`.
-    pub fn weight(&self) -> u64 {
-        1 + self.partitions.len() as u64 + self.worker.group.len() as u64 / UNIT_BYTES
+    pub fn partitions(&self) -> u64 {
+        self.partitions.len() as u64
     }
 
     /// Adds and removes partitions. The request then names all of the session's, and the others that it acknowledges.

@@ -7,7 +7,9 @@ use super::sessions::{by_topic, Route};
 use crate::api::*;
 use crate::contract::{LogBounds, QueueFetch, Worker};
 use crate::error_code::ErrorCode;
-use crate::ids::{PartitionId, Uuid};
+use crate::ids::{PartitionId, ShardId, Uuid};
+
+pub type Refusal = (ErrorCode, &'static str);
 
 /// The progress of the half of a request that fetches.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,6 +41,12 @@ pub struct ShareState {
     pub(in crate::gateway) last: bool,
     /// The client hung up.
     pub(in crate::gateway) gone: bool,
+    /// The shard whose records are among the results. It waits to learn whether they leave.
+    pub(in crate::gateway) delivering: Option<ShardId>,
+    /// The error that the response has instead of the results.
+    pub(in crate::gateway) refusal: Option<Refusal>,
+    /// See [`ShareAcknowledgeRequest::undelivered_delay_ms`].
+    pub(in crate::gateway) undelivered_delay_ms: Option<u64>,
 }
 
 impl ShareState {
@@ -54,6 +62,9 @@ impl ShareState {
             woken: false,
             last: false,
             gone: false,
+            delivering: None,
+            refusal: None,
+            undelivered_delay_ms: None,
         }
     }
 
@@ -109,8 +120,18 @@ impl ShareState {
         delivered
     }
 
+    /// Drops the records from the results.
+    pub fn withhold(&mut self) {
+        for it in self.results.values_mut() {
+            (it.records, it.acquired) = (Vec::new(), Vec::new());
+        }
+    }
+
     /// Builds the response, and leaves the results empty.
     pub fn take_response(&mut self, lock_timeout_ms: i32) -> Response {
+        if let Some((error, why)) = self.refusal {
+            return Request::ShareFetch(Default::default()).refusal(error, why);
+        }
         let topics = by_topic(std::mem::take(&mut self.results));
         if self.is_fetch {
             return Response::ShareFetch(ShareFetchResponse {
@@ -147,6 +168,8 @@ impl ShareState {
 pub struct Lags {
     pub(in crate::gateway) response: DescribeShareGroupOffsetsResponse,
     pub(in crate::gateway) bounds: BTreeMap<PartitionId, Option<LogBounds>>,
+    /// The open offsets of the only group, as far as their leaders have described them.
+    pub(in crate::gateway) open_offsets: BTreeMap<PartitionId, Vec<OpenOffsets>>,
     /// The number of partitions whose leader has not responded.
     pub(in crate::gateway) missing: usize,
 }
@@ -161,6 +184,11 @@ impl Lags {
                     topic: topic.topic_id,
                     index: it.index as u32,
                 };
+                // Only the leader knows the holders, but it may not know of a reset yet.
+                if let Some(ranges) = self.open_offsets.remove(&id).filter(|_| it.open > 0) {
+                    let listed = OpenOffsets::listed_for(self.bounds.len());
+                    it.open_offsets = ranges.into_iter().take(listed).collect();
+                }
                 if let Some(log) = self
                     .bounds
                     .get(&id)

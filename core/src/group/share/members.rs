@@ -56,7 +56,7 @@ impl ShareGroup {
     /// Restarts the session timers of all members.
     pub fn load(&self, step: &mut Step) {
         for id in self.members.keys() {
-            let session_ms = ShareConfig::of(step.image(), &step.group).session_ms;
+            let session_ms = ShareConfig::of(step.image(), &step.group).session_timeout_ms();
             step.set(GroupTimer::Session(id.clone()), session_ms);
         }
     }
@@ -96,7 +96,7 @@ impl Members<'_> {
         let changed = self.write_member(step, request, stored)?;
         self.update(step, changed.as_deref().map(|it| (&id[..], it)));
         let config = ShareConfig::of(step.image(), &step.group);
-        step.set(GroupTimer::Session(id.clone()), config.session_ms);
+        step.set(GroupTimer::Session(id.clone()), config.session_timeout_ms());
         self.assignment.tell(id);
         response.member_epoch = self.assignment.epoch;
         response.heartbeat_interval_ms = config.heartbeat_interval_ms();
@@ -124,6 +124,7 @@ impl Members<'_> {
                 .topic_names
                 .as_deref()
                 .map_or(before.topic_names, sorted_unique),
+            is_proxy: request.is_proxy,
         });
         if stored == Some(&*member) {
             return Ok(None);
@@ -142,7 +143,9 @@ impl Members<'_> {
         step.write_share(ShareChange::Member(id.clone(), Some(member.clone())));
         let cause = match stored {
             None => RebalanceCause::Joined,
-            Some(it) if it.topic_names != member.topic_names => RebalanceCause::Resubscribed,
+            Some(it) if it.topic_names != member.topic_names || it.is_proxy != member.is_proxy => {
+                RebalanceCause::Resubscribed
+            }
             Some(_) => return Ok(None),
         };
         step.note_cause(cause, id);
@@ -160,8 +163,8 @@ impl Members<'_> {
         {
             return;
         }
-        let known = self.group.members.iter().map(|(id, it)| (&id[..], &**it));
-        let members = Subscribers::from_iter(known.chain(changed));
+        let mut members = Subscribers::from_iter(self.group.workers().chain(changed));
+        members.retain(|_, it| !it.is_proxy);
         let topics = topics_of(image, &members);
         let topics_hash = hash(&topics);
         // The previous coordinator's assignment is unknown, so the members need a new epoch.
@@ -183,6 +186,10 @@ impl Members<'_> {
 
     /// Removes a member. The next heartbeat assigns its partitions to the others.
     pub fn remove(&mut self, step: &mut Step, id: &str, cause: RebalanceCause) {
+        if self.group.members.keys().all(|it| it == id) {
+            *self.assignment = Assignment::default();
+        }
+        // An operator's change removes proxies, and leaves their timers.
         if !self.group.members.contains_key(id) {
             return;
         }
@@ -192,9 +199,6 @@ impl Members<'_> {
         step.cancel(GroupTimer::Session(id.into()));
         step.note_cause(cause, id);
         step.report_rebalance(next.epoch);
-        if self.group.members.len() == 1 {
-            *self.assignment = Assignment::default();
-        }
     }
 
     /// Handles ShareGroupDescribe for this group.
@@ -203,19 +207,15 @@ impl Members<'_> {
             let why = Some("there is no such share group".into());
             return DescribedShareGroup::failed(&step.group, ErrorCode::GroupIdNotFound, why);
         };
-        let members = self
-            .group
-            .members
-            .iter()
-            .map(|(id, it)| DescribedShareMember {
-                member_id: id.clone(),
-                rack_id: it.rack_id.clone(),
-                member_epoch: self.assignment.epoch_of(id),
-                client_id: it.client_id.clone(),
-                client_host: it.client_host.clone(),
-                topic_names: it.topic_names.clone(),
-                assignment: named(step.image(), &self.assignment.partitions_of(id)),
-            });
+        let members = self.group.workers().map(|(id, it)| DescribedShareMember {
+            member_id: id.into(),
+            rack_id: it.rack_id.clone(),
+            member_epoch: self.assignment.epoch_of(id),
+            client_id: it.client_id.clone(),
+            client_host: it.client_host.clone(),
+            topic_names: it.topic_names.clone(),
+            assignment: named(step.image(), &self.assignment.partitions_of(id)),
+        });
         DescribedShareGroup {
             group_id: step.group.to_string(),
             state: self.group.state().into(),

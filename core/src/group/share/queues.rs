@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::record::{ShareChange, ShareEpoch, StoredQueue};
 use super::state::ShareGroup;
 use crate::api::*;
-use crate::contract::{QueueSave, QueueSaved, QueueValue};
+use crate::contract::{OpenRange, QueueSave, QueueSaved, QueueValue};
 use crate::error_code::ErrorCode;
 use crate::group::consumer::Refusal;
 use crate::group::state::KEY_BYTES;
@@ -14,7 +14,18 @@ use crate::ids::{PartitionId, Uuid};
 
 const NOT_EMPTY: Refusal = (ErrorCode::NonEmptyGroup, "the group has members");
 
-fn described(index: i32, stored: Option<&StoredQueue>) -> SharePartitionOffset {
+/// Describes a queue, with at most `listed` of its open ranges.
+fn described(index: i32, stored: Option<&StoredQueue>, listed: usize) -> SharePartitionOffset {
+    let open_offsets = |it: &StoredQueue| {
+        let ranges = (listed > 0).then(|| it.value.ranges()).flatten();
+        Vec::from_iter(
+            ranges
+                .iter()
+                .flatten()
+                .take(listed)
+                .map(OpenRange::describe),
+        )
+    };
     let unknown = SharePartitionOffset {
         index,
         ..Default::default()
@@ -25,6 +36,7 @@ fn described(index: i32, stored: Option<&StoredQueue>) -> SharePartitionOffset {
         open: it.open,
         end_offset: it.value.end,
         has_dead_letters: it.has_dead_letters,
+        open_offsets: open_offsets(it),
         ..unknown
     })
 }
@@ -54,6 +66,16 @@ impl ShareGroup {
         epoch.map_or(0, |it| it.absent_version)
     }
 
+    /// The number of partitions that this partition's topic had when the group began on it. Each queue of the topic
+    /// inherits that number from the others.
+    fn partitions_at_start(&self, step: &Step, PartitionId { topic, .. }: PartitionId) -> u32 {
+        let mut later = self.queues.range(PartitionId { topic, index: 0 }..);
+        match later.next().filter(|(id, _)| id.topic == topic) {
+            Some((_, first)) => first.value.partitions,
+            None => (step.image().topics().get(&topic)).map_or(0, |it| it.partitions()),
+        }
+    }
+
     /// Stores a value if the leader knows the current one. A repeated save finds its own version, and succeeds too.
     pub fn save(&self, step: &mut Step, save: &QueueSave) -> QueueSaved {
         let stored = self.queues.get(&save.id).map(|it| &it.value);
@@ -61,12 +83,9 @@ impl ShareGroup {
             stored.map_or_else(|| self.absent_version(step, save.id), |it| it.version);
         let is_current =
             version != 0 && (version == save.version || planted!(step, SaveIgnoresVersion));
-        if let Some(new) = save
-            .value
-            .as_ref()
-            .filter(|_| is_current)
-            .and_then(StoredQueue::new)
-        {
+        let partitions = self.partitions_at_start(step, save.id);
+        let new = save.value.clone().filter(|_| is_current);
+        if let Some(new) = new.and_then(|it| StoredQueue::new(&QueueValue { partitions, ..it })) {
             version = new.value.version;
             step.write_share(ShareChange::Queue(save.id, Some(new)));
         }
@@ -77,6 +96,7 @@ impl ShareGroup {
             id: save.id,
             version,
             value: stored.filter(|_| version != expected).cloned(),
+            is_added: stored.is_none() && save.id.index >= partitions,
         }
     }
 
@@ -84,6 +104,11 @@ impl ShareGroup {
     pub fn describe_queues(&self, step: &Step, query: &ShareOffsetsQuery) -> ShareGroupOffsets {
         let image = step.image();
         let mut topics = Vec::<ShareTopicOffsets>::new();
+        // A request could name one queue any number of times.
+        let listed = match query.topics {
+            None if query.wants_open_offsets => OpenOffsets::listed_for(self.queues.len()),
+            _ => 0,
+        };
         for ShareTopicQuery { name, partitions } in query.topics.iter().flatten() {
             let topic = image.names().get(name).copied().unwrap_or_default();
             let stored = |index: i32| {
@@ -97,12 +122,12 @@ impl ShareGroup {
                 topic_id: topic,
                 partitions: partitions
                     .iter()
-                    .map(|it| described(*it, stored(*it)))
+                    .map(|it| described(*it, stored(*it), listed))
                     .collect(),
             });
         }
         for (id, stored) in self.queues.iter().take_while(|_| query.topics.is_none()) {
-            let partition = described(id.index as i32, Some(stored));
+            let partition = described(id.index as i32, Some(stored), listed);
             match (
                 topics.last_mut().filter(|it| it.topic_id == id.topic),
                 image.topic_of(*id),
@@ -123,8 +148,16 @@ impl ShareGroup {
         }
     }
 
+    /// Empties a group that has only proxies. Their subscriptions would let a leader create a deleted queue again.
+    fn remove_proxies(&self, step: &mut Step) {
+        for id in self.members.keys() {
+            step.write_share(ShareChange::Member(id.clone(), None));
+        }
+    }
+
     /// Raises the epoch after an operator's change, and voids the saves that would create a queue.
     fn write_change_of_operator(&self, step: &mut Step) {
+        self.remove_proxies(step);
         let next = ShareEpoch {
             absent_version: step.new_version(),
             ..self.next_epoch(step)
@@ -179,6 +212,7 @@ impl ShareGroup {
                 end,
                 last_epoch: -1,
                 open: Default::default(),
+                partitions: self.partitions_at_start(step, id),
             };
             // A negative end is no valid value, and so becomes a tombstone.
             step.write_share(ShareChange::Queue(id, StoredQueue::new(&value)));
@@ -241,6 +275,7 @@ impl ShareGroup {
 
     /// Deletes the group, which has no members.
     pub fn delete(&self, step: &mut Step) {
+        self.remove_proxies(step);
         self.write_tombstones(step, |_| true);
         step.write_share(ShareChange::Epoch(None));
     }

@@ -28,6 +28,8 @@ schema! {
         client_host: String;
         /// The names of the subscribed topics, sorted.
         topic_names: Vec<String>;
+        /// See [`crate::api::ShareGroupHeartbeatRequest::is_proxy`].
+        is_proxy: bool, tag(OWN_TAG);
     }
 
     /// The epoch of a share group. The group exists while this key has a value.

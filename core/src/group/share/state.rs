@@ -30,8 +30,14 @@ impl ShareGroup {
         self.epoch.is_some()
     }
 
+    /// The members other than proxies. Only those get partitions, and keep an operator from changing the queues.
+    pub(super) fn workers(&self) -> impl Iterator<Item = (&str, &ShareMember)> {
+        let all = self.members.iter().map(|(id, it)| (&id[..], &**it));
+        all.filter(|(_, it)| !it.is_proxy)
+    }
+
     pub fn has_members(&self) -> bool {
-        !self.members.is_empty()
+        self.workers().next().is_some()
     }
 
     /// Kafka's name of the group's state.

@@ -1,15 +1,18 @@
 //! Compares a queue with a model that has one entry for each offset.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::contract::QueueReport;
 use crate::ids::ConnId;
 use crate::image::Image;
 
 const LOCK_MS: u64 = 3;
+const FETCH: PendingId = 7;
 
 #[derive(Clone, Debug)]
 enum Action {
@@ -39,6 +42,13 @@ struct Entry {
     count: i16,
     /// The member, and the time at which its lock ends.
     lock: Option<(u8, Instant)>,
+    delayed_until: Option<Instant>,
+}
+
+impl Entry {
+    fn is_available(&self) -> bool {
+        self.lock.is_none() && self.delayed_until.is_none()
+    }
 }
 
 struct Pair {
@@ -50,6 +60,16 @@ struct Pair {
 }
 
 impl Pair {
+    fn with_context(&mut self, call: impl FnOnce(&mut Queue, &mut AttemptContext)) {
+        let mut cx = AttemptContext {
+            config: &self.config,
+            now: self.now,
+            report: &mut QueueReport::default(),
+            undelivered_delay_ms: None,
+        };
+        call(&mut self.queue, &mut cx);
+    }
+
     fn fetch(&mut self, who: u8, records: u64, leaves: bool) {
         let budget = Budget {
             records,
@@ -59,7 +79,7 @@ impl Pair {
         let available = self
             .open
             .iter()
-            .find(|it| it.1.lock.is_none())
+            .find(|it| it.1.is_available())
             .map(|it| *it.0);
         let first =
             available.or((self.open.len() < self.config.open_max as usize).then_some(self.end));
@@ -76,36 +96,43 @@ impl Pair {
         let offsets = plan.offsets.start..plan.offsets.end + if plan.is_throttled { 0 } else { 20 };
         let (acquired, _) = self
             .queue
-            .acquire(offsets, &plan, &budget, &worker, &self.config);
+            .acquire(offsets, &plan, &budget, FETCH, &self.config);
         assert!((1..=records).contains(&acquired.iter().map(|it| len(&it.offsets)).sum()));
         let until = self.now.plus_millis(LOCK_MS);
         for range in &acquired {
             for offset in range.offsets.clone() {
-                assert!(offset == self.end || self.open[&offset].lock.is_none());
+                assert!(offset == self.end || self.open[&offset].is_available());
                 self.end = self.end.max(offset + 1);
                 let entry = self.open.entry(offset).or_default();
                 assert_eq!(range.count, entry.count + 1);
                 if leaves {
-                    *entry = Entry {
-                        count: range.count,
-                        lock: Some((who, until)),
-                    };
+                    (entry.count, entry.lock) = (range.count, Some((who, until)));
                 }
             }
         }
+        self.queue
+            .advance(&acquired, FETCH, &SpanState::Leaving(worker.clone(), FETCH));
         if leaves {
-            self.queue.deliver(&acquired, until);
+            self.queue
+                .advance(&acquired, FETCH, &SpanState::Locked(worker, until));
         } else {
-            self.queue.take_back(&acquired, 1);
+            self.queue.take_back(&acquired, FETCH);
         }
     }
 
     fn release(&mut self, is_released: impl Fn(i64, u8, Instant) -> bool) {
         self.open.retain(|offset, it| {
-            it.lock
+            if it
+                .lock
                 .take_if(|it| is_released(*offset, it.0, it.1))
                 .is_none()
-                || it.count < self.config.delivery_limit
+            {
+                return true;
+            }
+            let delay_ms =
+                (self.config.first_backoff_ms << (it.count - 1)).min(self.config.backoff_max_ms);
+            it.delayed_until = (delay_ms > 0).then(|| self.now.plus_millis(delay_ms));
+            it.count < self.config.delivery_limit
         });
     }
 
@@ -126,14 +153,15 @@ impl Pair {
             .flat_map(|it| it.0.clone())
             .all(|it| self.open.get(&it).is_some_and(holds));
         let until = self.now.plus_millis(LOCK_MS);
-        let outcome = self.queue.acknowledge(
-            &all,
-            &who.to_string(),
-            until,
-            &self.config,
-            &mut QueueReport::default(),
+        let member = who.to_string();
+        assert_eq!(
+            all.iter()
+                .all(|it| self.queue.not_held(&it.0, &member).is_empty()),
+            is_valid
         );
-        assert_eq!(outcome.is_ok(), is_valid);
+        if is_valid {
+            self.with_context(|queue, cx| queue.acknowledge(&all, &member, cx));
+        }
         for (offsets, kind) in all.into_iter().filter(|_| is_valid) {
             match kind {
                 AcknowledgeType::Release => self.release(|it, _, _| offsets.contains(&it)),
@@ -147,20 +175,23 @@ impl Pair {
     }
 
     fn apply(&mut self, action: &Action) {
-        let report = &mut QueueReport::default();
         match *action {
             Action::Fetch(who, most, leaves) => self.fetch(who, most, leaves),
             Action::Acknowledge(who, ref ranges) => self.acknowledge(who, ranges),
             Action::Close(who) => {
-                self.queue
-                    .release_held(|it| it.member == who.to_string(), &self.config, report);
+                self.with_context(|queue, cx| {
+                    queue.release_held(|it| it.member == who.to_string(), cx)
+                });
                 self.release(|_, worker, _| worker == who);
             }
             Action::Tick => {
                 let now = self.now.plus_millis(1);
-                self.queue.expire(now, &self.config, report);
-                self.release(|_, _, until| until <= now);
                 self.now = now;
+                self.with_context(|queue, cx| queue.expire(cx));
+                for it in self.open.values_mut() {
+                    it.delayed_until.take_if(|it| *it <= now);
+                }
+                self.release(|_, _, until| until <= now);
             }
             Action::Skip(below) => {
                 self.queue.skip(0..below);
@@ -170,7 +201,9 @@ impl Pair {
             }
             Action::Reload => {
                 self.queue = Queue::load(&self.value()).unwrap();
-                self.open.values_mut().for_each(|it| it.lock = None);
+                self.open
+                    .values_mut()
+                    .for_each(|it| (it.lock, it.delayed_until) = (None, None));
             }
         }
     }
@@ -185,19 +218,22 @@ impl Pair {
 
     fn entries(&self) -> BTreeMap<i64, Entry> {
         let each = self.queue.spans.iter().flat_map(|span| {
-            let lock = span
-                .lock
-                .as_ref()
-                .map(|it| (it.worker.member.parse().unwrap(), it.expires_at.unwrap()));
-            span.range.offsets.clone().map(move |offset| {
-                (
-                    offset,
-                    Entry {
-                        count: span.range.count,
-                        lock,
-                    },
-                )
-            })
+            let mut entry = Entry {
+                count: span.range.count,
+                ..Entry::default()
+            };
+            match &span.state {
+                SpanState::Available => {}
+                SpanState::Locked(worker, at) => {
+                    entry.lock = Some((worker.member.parse().unwrap(), *at))
+                }
+                SpanState::Delayed(at) => entry.delayed_until = Some(*at),
+                other => panic!("{other:?}"),
+            }
+            span.range
+                .offsets
+                .clone()
+                .map(move |offset| (offset, entry))
         });
         each.collect()
     }
@@ -205,8 +241,8 @@ impl Pair {
 
 proptest! {
     #[test]
-    fn a_queue_equals_its_model(actions in vec(action(), 1..120)) {
-        let config = ShareConfig { delivery_limit: 4, open_max: 12, ..ShareConfig::of(&Image::default(), "g") };
+    fn a_queue_equals_its_model(actions in vec(action(), 1..120), first_backoff_ms in 0..2u64) {
+        let config = ShareConfig { delivery_limit: 4, open_max: 12, lock_ms: LOCK_MS, first_backoff_ms, backoff_max_ms: 3, ..ShareConfig::of(&Image::default(), "g") };
         let mut pair = Pair { queue: Queue::new(0), config, now: Instant(0), open: BTreeMap::new(), end: 0 };
         for action in &actions {
             let (value, changes) = (pair.value(), pair.queue.changes());
