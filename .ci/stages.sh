@@ -112,7 +112,7 @@ stage upgrade all_but_pages "rolling upgrades from older releases, and back" 'te
 stage compose everything "compose.yaml, the image's command, the Kubernetes manifests and the systemd unit, in namespaces" \
   'broker; held 24 steps 600 .ci/compose/run'
 stage docs everything "the commands of README.md and docs" 'test_build; broker; held 40 blocks 600 .ci/docs/run'
-stage monitoring everything "incidents in cluster health, in Prometheus and in the log" 'broker; held 11 steps 600 .ci/monitoring/run'
+stage monitoring everything "incidents in cluster health, in Prometheus and in the log" 'broker; held 13 steps 600 .ci/monitoring/run'
 stage librdkafka all_but_pages "its own tests" 'broker; lines "\| passed$" 110 cases 1200 .ci/librdkafka/run'
 stage java all_but_pages "the Java clients, admin clients and DumpLogSegments" 'broker; held 8 stories 900 .ci/java/run'
 stage security everything "ACL decisions against Kafka's, Kafka's admin tools, good and bad logins, and securing a running cluster" \
@@ -122,10 +122,10 @@ stage ecosystem everything "Connect, Debezium, an S3 sink, MirrorMaker and Strea
 stage transactions everything "real clients, and applications that process exactly once while brokers fail" \
   'broker; held 19 "clients and stories" 1200 .ci/transactions/run'
 stage queues everything "share groups with real clients and tools, beside Kafka, under faults and under power cuts" \
-  'broker; held 9 "clients and stories" 1200 .ci/queues/run'
+  'broker; held 11 "clients and stories" 1200 .ci/queues/run'
 stage http all_but_pages "the HTTP API against its OpenAPI document, while brokers fail, and at its limits" \
   'broker; held 20 "checks and limits" 900 .ci/http/run'
-stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 32 steps 900 .ci/console/run'
+stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 33 steps 900 .ci/console/run'
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
   'broker; held 46 "mistakes, runs and recipes" 1800 .ci/chaos/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'

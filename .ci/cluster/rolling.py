@@ -25,7 +25,8 @@ from traffic import PARTITIONS, TOPIC, Traffic, settings
 NAMED_LISTENERS_SINCE = 4
 TRANSACTIONS_SINCE = 5
 TIMEOUTS_SINCE = 6
-SHARE_GROUPS_SINCE = NEWEST = 7
+SHARE_GROUPS_SINCE = 7
+BACKOFF_SINCE = NEWEST = 8
 SESSION = "broker.session.timeout.ms"
 ALTER_CONFIGS, BROKER = 33, 4
 
@@ -65,6 +66,9 @@ class Rollout:
         """The share group gets each committed record once, whichever builds have served the earlier ones."""
         self.worked += (done := self.work()).stdout
         assert self.worked == self.committed, done
+
+    def set_backoff(self) -> subprocess.CompletedProcess[str]:
+        return self.seedlog("group config workers share.retry.backoff.ms=100")
 
     def lengthen_session(self) -> str | None:
         """Returns the reason of a refusal."""
@@ -108,6 +112,8 @@ def upgrade(rollout: Rollout) -> None:
         assert "seedlog cluster upgrade" in (why := str(rollout.lengthen_session())), why
     if rollout.old_level < SHARE_GROUPS_SINCE:
         assert "seedlog cluster upgrade" in (why := rollout.work().stderr), why
+    if rollout.old_level < BACKOFF_SINCE:
+        assert "seedlog cluster upgrade" in (why := rollout.set_backoff().stderr), why
     wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
     wait_until("the listeners of all brokers", lambda: advertised_ports(ports[0]) == set(ports))
     rollout.traffic.goes_on("at the newest level")
@@ -138,6 +144,9 @@ def upgrade_for_good(rollout: Rollout) -> None:
     rollout.drain_queue()
     refused = rollout.seedlog(f"cluster downgrade --to {SHARE_GROUPS_SINCE - 1}")
     assert refused.returncode != 0 and "share groups" in refused.stderr, refused
+    assert (done := rollout.set_backoff()).returncode == 0, done
+    refused = rollout.seedlog(f"cluster downgrade --to {BACKOFF_SINCE - 1}")
+    assert refused.returncode != 0 and "share.retry.backoff.ms" in refused.stderr, refused
     rollout.traffic.goes_on("after a transaction and a share group")
 
 

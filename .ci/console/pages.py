@@ -171,15 +171,33 @@ def groups(viewer: Viewer, shop: Shop) -> None:
 
 
 def queues(viewer: Viewer, shop: Shop) -> None:
-    shop.cluster.seedlog("consume", "archive", "--queue", "mailers", "-n", "30")
-    assert viewer.page.request.post(f"{viewer.url}/queues/mailers/topics/archive/receive?timeout=30000").json()
+    run, queue = shop.cluster.seedlog, f"{viewer.url}/queues/mailers"
+    run("consume", "archive", "--queue", "mailers", "-n", "30")
+    run("group", "config", "mailers", "share.record.lock.duration.ms=600000",
+        "errors.deadletterqueue.topic.name=dlq.mail", "errors.deadletterqueue.copy.record.enable=true")
+    [job] = viewer.page.request.post(f"{queue}/topics/archive/receive?timeout=30000").json()
     viewer.open("groups")
     viewer.row("mailers").get_by_role("link").first.click()
     expect(viewer.figure("Lag")).to_have_text(str(ARCHIVED - 30))
-    expect(viewer.card("Members").locator("tbody tr")).to_contain_text([re.compile(r"archive \d")])
     expect(viewer.card("Queues").locator("tbody td:nth-child(4)", has_text="1")).to_have_count(1)
+    holder = job["receipt"].split(":")[0]
+    expect(viewer.card("Open jobs").locator("tbody tr")).to_contain_text([re.compile(f"Locked.*{re.escape(holder)}")])
+    expect(viewer.row("share.record.lock.duration.ms")).to_contain_text(re.compile("10 min|600000"))
     viewer.check("share-group")
-    held("a share group with its member, its open offsets and its lag")
+    held("a share group with its open jobs, its configs and its lag")
+    assert viewer.page.request.post(f"{queue}/acknowledge", data={"reject": [job["receipt"]]}).ok
+    viewer.sees("No job is open")
+    viewer.press("Resend dead letters")
+    dialog = viewer.page.get_by_role("dialog")
+    expect(dialog.locator("tbody tr")).to_have_text([re.compile(r"archive\s*1")])
+    viewer.check("resend")
+    dialog.get_by_role("button", name="Resend", exact=True).click()
+    expect(viewer.page.locator("body")).to_contain_text("Resent the dead letters")
+    expect(viewer.figure("Lag")).to_have_text(str(ARCHIVED - 30))
+    viewer.press("Resend dead letters")
+    expect(dialog).to_contain_text("No letter waits to be resent")
+    viewer.page.keyboard.press("Escape")
+    held("a dead letter goes back once")
 
 
 def transactions(viewer: Viewer, shop: Shop) -> None:

@@ -144,9 +144,6 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
     is_stateful = case.meta is not None and case.meta.phase.name == "stateful"
     if re.fullmatch(r".{1,249}", str(path.get("instance", ""))) and not is_stateful and mostly(path):
         path |= new_instance(operation)
-    if operation == "receive" and path.get("group") == "billing":
-        # The broker would stay a member, so that other operations could not reset or delete the example's group.
-        path["group"] = "receivers"
     if operation == "acknowledge" and case.body == {"accept": []}:
         path["group"], case.body = "workers", {"accept": new_receipts("workers")}
     case.path_parameters = path

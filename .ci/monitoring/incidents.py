@@ -24,7 +24,7 @@ FLAGS = (
     "--config log.scrubber.backoff.ms=500 --config group.initial.rebalance.delay.ms=0"
 ).split()
 # These alerts look back for minutes, so they outlast their cause.
-SLOW = ("SeedlogRequestErrors", "SeedlogSlowSyncs")
+SLOW = ("SeedlogRequestErrors", "SeedlogSlowSyncs", "SeedlogQueueRecordsDiscarded")
 
 
 class Node:
@@ -245,6 +245,15 @@ def a_certificate_that_expires(prometheus: Prometheus) -> None:
     held("a certificate that expires raises an alert until it is replaced")
 
 
+def a_discarded_job(prometheus: Prometheus) -> None:
+    seedlog("produce jobs", "job\n")
+    seedlog("group config mailers share.delivery.count.limit=1")
+    attempt("consume jobs --queue mailers -n 1 --exec false")
+    logged(NODES, "queue_records_discarded", group="mailers", topic="jobs", records=1, cause="delivery_limit")
+    prometheus.wait_for_alert("SeedlogQueueRecordsDiscarded")
+    held("a job that is given up without a dead letter")
+
+
 def no_targets() -> None:
     (ROOT / "empty").mkdir()
     Prometheus(PROMETHEUS, ROOT / "empty", []).wait_for_alert("SeedlogNoBrokers")
@@ -259,6 +268,7 @@ def main() -> None:
         for step in (traffic, a_lagging_group, a_damaged_segment, a_full_disk, a_broker_down, no_quorum, the_return):
             step(prometheus)
         a_certificate_that_expires(prometheus)
+        a_discarded_job(prometheus)
         dashboard_rules_and_manual(prometheus)
         no_targets()
     except BaseException:

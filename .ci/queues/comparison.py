@@ -14,15 +14,19 @@ from outcomes import check_client
 from workers import PROGRAMS, java
 
 Steps = Iterator[tuple[str, object]]
-# The steps whose responses differ, each with the words by which docs/queues.md explains that.
-DIFFERENT = {
-    "heartbeat in a group that does not exist": "A heartbeat for a group that is gone gets UNKNOWN_MEMBER_ID",
+UNKNOWN_MEMBER_ID, INVALID_RECORD_STATE = 25, 121
+# The steps whose responses differ, each with Seedlog's response, and the words by which docs/queues.md explains it.
+DIFFERENT: dict[str, tuple[object, str]] = {
+    "heartbeat in a group that does not exist":
+        (UNKNOWN_MEMBER_ID, "A heartbeat for a group that is gone gets UNKNOWN_MEMBER_ID"),
     "accept a record that was never delivered":
-        "INVALID_REQUEST or UNKNOWN_TOPIC_OR_PARTITION for one that it has never delivered",
-    "accept a record below the start again": "Kafka confirms any offset below the start",
-    "behind a slow record": "One slow record does not stop a partition",
-    "acknowledge without a session": "ShareAcknowledge needs no session",
-    "a session epoch out of turn": "Session epochs are not compared",
+        (INVALID_RECORD_STATE, "INVALID_REQUEST or UNKNOWN_TOPIC_OR_PARTITION for one that it has never delivered"),
+    "accept a record below the start as another member":
+        (INVALID_RECORD_STATE, "Kafka confirms any offset below the start"),
+    "reject a record again": (0, "A repeated acknowledgement is confirmed"),
+    "behind a slow record": ({0: Fetched(acquired=((100, 189, 1),))}, "One slow record does not stop a partition"),
+    "acknowledge without a session": (INVALID_RECORD_STATE, "ShareAcknowledge needs no session"),
+    "a session epoch out of turn": ({0: Fetched(acquired=((2, 2, 1),))}, "Session epochs are not compared"),
 }
 
 
@@ -104,6 +108,8 @@ def deliveries(new: Callable[..., Scene]) -> Steps:
     yield "accept one's own and another record", one.acknowledge(0, (3, 4, [ACCEPT]))
     yield "accept a rejected record", one.acknowledge(0, (2, 2, [ACCEPT]))
     yield "accept a record below the start again", one.acknowledge(0, (0, 0, [ACCEPT]))
+    yield "accept a record below the start as another member", other.acknowledge(0, (0, 0, [ACCEPT]))
+    yield "reject a record again", one.acknowledge(0, (2, 2, [REJECT]))
     yield "batches out of order", other.acknowledge(0, (6, 7, [ACCEPT]), (4, 5, [ACCEPT]))
     yield "too few types", other.acknowledge(0, (4, 6, [ACCEPT, ACCEPT]))
     yield "an unknown type", other.acknowledge(0, (4, 4, [9]))
@@ -161,6 +167,10 @@ def responses(binary: str, port: int) -> dict[str, object]:
         return {name: it for story in (members, deliveries, attempts, sessions) for name, it in story(new)}
 
 
+def is_expected(step: str, own: object, theirs: object) -> bool:
+    return own == DIFFERENT[step][0] != theirs if step in DIFFERENT else own == theirs
+
+
 def run(binary: str, folder: Path) -> None:
     with dev(binary, folder / "seedlog") as broker:
         own = responses(binary, broker.port)
@@ -179,8 +189,8 @@ def run(binary: str, folder: Path) -> None:
             check_client(binary, address, folder, name)
         held("the workers of all three clients have the same deliveries on Kafka")
     wrong = [f"{it}: Seedlog {own[it]}, Kafka {theirs[it]}"
-             for it in own if (own[it] != theirs[it]) != (it in DIFFERENT)]
+             for it in own if not is_expected(it, own[it], theirs[it])]
     assert not wrong, "\n".join(["", *wrong])
     manual = " ".join(Path("docs/queues.md").read_text().split())
-    assert not (missing := [it for it in DIFFERENT.values() if it not in manual]), f"the manual lacks {missing}"
+    assert not (missing := [it for _, it in DIFFERENT.values() if it not in manual]), f"the manual lacks {missing}"
     held(f"{len(own) - len(DIFFERENT)} responses equal Kafka's, and {len(DIFFERENT)} differ as the manual says")

@@ -29,9 +29,6 @@ CONFIGS = [
     "errors.deadletterqueue.copy.record.enable=true",
 ]
 JOBS = ["accept"] * 15 + ["release"] * 3 + ["reject", "poison"]
-# The jobs that each partition gets at once. The fetch that has waited longest is served first, and those of HTTP
-# workers wait briefly. So these get jobs only from a burst that has a batch for every waiting fetch.
-BURSTS = [2] * 7 + [60]
 
 
 class Story:
@@ -39,15 +36,15 @@ class Story:
         self.brokers, self.hosts = brokers, workers
         self.workers = [it for host in workers.values() for it in host]
         self.writer = Writer(brokers.addresses, TOPIC)
-        settings = {"enable.idempotence": True, "message.timeout.ms": 0, "batch.num.messages": 5}
-        self.writer.producer = Producer(impatient(brokers.addresses) | settings)
+        exactly_once = {"enable.idempotence": True, "message.timeout.ms": 0}
+        self.writer.producer = Producer(impatient(brokers.addresses) | exactly_once)
 
     def wait(self, what: str, condition: Callable[[], object], writes: bool = True) -> None:
-        """Writes about 100 jobs a second meanwhile."""
+        """Writes about 50 jobs a second meanwhile."""
         def look() -> object:
             for worker in self.workers:
                 worker.check()
-            for partition in [*PARTITIONS] * random.choice(BURSTS) * writes:
+            for partition in [*PARTITIONS] * 5 * writes:
                 self.writer.send(value=random.choice(JOBS), partition=partition)
             time.sleep(0.25)
             return condition()

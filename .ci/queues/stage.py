@@ -3,11 +3,13 @@ import comparison
 import faults
 import outcomes
 import power_cuts
+import turns
 from harness.parts import Parts, run_parts
 
 PARTS: Parts = {
     "clients": outcomes.run,
     "kafka": comparison.run,
+    "turns": turns.run,
     "faults": faults.run,
     "power": power_cuts.run,
 }

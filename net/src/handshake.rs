@@ -59,8 +59,9 @@ fn with_features(
     let own = level.map(|(level, _)| (FEATURE, 1, LEVEL, level));
     let has_transactions = level.is_some_and(|(level, _)| level >= TRANSACTIONS_SINCE);
     let transactions = has_transactions.then_some((TRANSACTION_FEATURE, 0, 2, 2));
-    let has_share_groups = level.is_some_and(|(level, _)| level >= SHARE_GROUPS_SINCE);
-    let share = has_share_groups.then_some((SHARE_FEATURE, 0, 1, 1));
+    // Version 2 adds dead letters, whose configs are complete one level later.
+    let share = level.map_or(0, |(level, _)| (level - SHARE_GROUPS_SINCE + 1).min(2));
+    let share = (share > 0).then_some((SHARE_FEATURE, 0, share, share));
     let features = [Some(("group.version", 0, 1, 1)), own, share, transactions];
     for (name, min_version, max_version, level) in features.into_iter().flatten() {
         let supported = SupportedFeature {

@@ -9,6 +9,8 @@ mod compat;
 #[doc(hidden)]
 pub mod consumer;
 #[doc(hidden)]
+pub mod dead_letters;
+#[doc(hidden)]
 pub mod decoders;
 mod handshake;
 mod legacy;

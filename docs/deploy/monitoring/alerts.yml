@@ -146,6 +146,13 @@ groups:
           summary: "{{ $labels.instance }} cannot report the lag of some groups"
           runbook: docs/monitoring.md#seedloggrouplagunknown
 
+      - alert: SeedlogQueueRecordsDiscarded
+        expr: sum by (job) (increase(seedlog_queue_discarded_records_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A share group has given up records without a dead letter"
+          runbook: docs/monitoring.md#seedlogqueuerecordsdiscarded
+
       - alert: SeedlogTransactionStuck
         expr: seedlog_broker_oldest_transaction_seconds > 900
         for: 5m

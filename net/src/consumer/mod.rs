@@ -7,6 +7,7 @@ mod batches;
 mod member;
 mod positions;
 mod requests;
+mod share;
 #[cfg(test)]
 mod tests;
 
@@ -14,3 +15,4 @@ pub use batches::{append_time, batches, read_partition, ReadError, ReadLimits};
 pub use member::{is_fenced, Member, Subscription};
 pub use positions::Consumer;
 pub use requests::*;
+pub use share::{queues_request, read_acquired, Outcomes, Unreadable, Worker};

@@ -95,6 +95,7 @@ fn the_versions_of_transactions_and_share_groups_are_told_from_their_feature_lev
         assert_eq!(told(name, level, 4), (Some((0, max)), Some(max)));
         assert_eq!(told(name, level, 3), (None, Some(max)));
     }
+    assert_eq!(told("share.version", 8, 4), (Some((0, 2)), Some(2)));
 }
 
 #[test]

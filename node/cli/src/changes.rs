@@ -20,7 +20,9 @@ fn is_change(matches: &ArgMatches) -> bool {
         [.., "ls" | "describe" | "get" | "status" | "health" | "members"]
         | ["bench", "consume"] => false,
         ["consume"] => is_given("group") || is_given("queue"),
-        ["topic", "trim"] | ["group", "reset"] | ["acl", "enforce"] => is_given("execute"),
+        ["topic", "trim"] | ["group", "reset" | "resend"] | ["acl", "enforce"] => {
+            is_given("execute")
+        }
         ["cluster", "rebalance"] => !is_given("dry_run"),
         ["group", "config"] => is_given("changes") || is_given("unset"),
         ["acl", "mode"] => is_given("mode"),

@@ -14,3 +14,9 @@ pub fn now() -> Instant {
 pub fn until(deadline: Instant) -> Duration {
     Duration::from_nanos(deadline.0.saturating_sub(now().0))
 }
+
+/// The wall clock, in ms since 1970.
+pub fn now_ms() -> i64 {
+    let since = std::time::SystemTime::UNIX_EPOCH.elapsed();
+    since.map_or(0, |it| it.as_millis() as i64)
+}

@@ -64,6 +64,8 @@ pub enum ClientErrorKind {
     NoMetadata { topic: String },
     #[error("topic {topic} was deleted and recreated")]
     TopicRecreated { topic: String },
+    #[error("group {group} has no errors.deadletterqueue.topic.name, and so no dead letters")]
+    NoDeadLetters { group: String },
     #[error("{topic}/{index}: no such partition")]
     NoSuchPartition { topic: String, index: i32 },
     #[error("{topic}: no such topic or partition")]

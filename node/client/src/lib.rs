@@ -25,6 +25,7 @@ pub mod producer;
 pub mod queues;
 pub mod reassign;
 pub mod records;
+pub mod resend;
 pub mod routing;
 pub mod security;
 mod stream;

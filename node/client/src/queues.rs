@@ -1,13 +1,13 @@
-//! The requests about share groups: those of a member, and those that describe and reset queues.
+//! The requests that describe and reset the queues of share groups.
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::message;
-use seedlog_net::consumer::{read_partition, Offsets, ReadError, ReadLimits, TopicPartition};
-use seedlog_net::records::Borrowed;
+pub use seedlog_net::consumer::queues_request;
+use seedlog_net::consumer::{Offsets, TopicPartition};
+use serde_json::{json, Value};
 
 use crate::error::{check_code, check_response, with_retries, ClientError};
 use crate::response;
@@ -15,120 +15,6 @@ use crate::routing::Client;
 
 /// The protocol of a share group, as ListGroups names it.
 pub const SHARE: &str = "share";
-/// The acquire mode in which a fetch never exceeds its `max_records`.
-const RECORD_LIMIT: i8 = 1;
-
-/// A member of a share group that reads one topic.
-#[derive(Clone, Debug)]
-pub struct Worker {
-    pub group: String,
-    pub member_id: String,
-    pub topic: TopicRef,
-}
-
-/// The outcomes of some offsets of one partition.
-pub type Outcomes = BTreeMap<i64, AcknowledgeType>;
-
-impl Worker {
-    /// Builds a heartbeat. Epoch 0 joins.
-    pub fn heartbeat(&self, member_epoch: i32) -> Request {
-        Request::ShareGroupHeartbeat(message!(ShareGroupHeartbeatRequest {
-            group_id: self.group.clone(),
-            member_id: self.member_id.clone(),
-            member_epoch,
-            topic_names: (member_epoch == 0).then(|| vec![self.topic.name.clone()]),
-        }))
-    }
-
-    fn topics(&self, partitions: Vec<SharePartition>) -> Vec<ShareTopic> {
-        vec![message!(ShareTopic {
-            topic_id: self.topic.id,
-            partitions
-        })]
-    }
-
-    /// Builds a fetch that opens a new share session, so that it needs no earlier request on its connection.
-    pub fn fetch(&self, indexes: &[i32], max_records: i32, max_wait_ms: i32) -> ShareFetchRequest {
-        message!(ShareFetchRequest {
-            group_id: Some(self.group.clone()),
-            member_id: Some(self.member_id.clone()),
-            max_wait_ms,
-            min_bytes: 1,
-            max_bytes: 256 << 10,
-            max_records,
-            batch_size: max_records,
-            acquire_mode: RECORD_LIMIT,
-            topics: self.topics(
-                indexes
-                    .iter()
-                    .map(|it| message!(SharePartition { index: *it }))
-                    .collect()
-            ),
-        })
-    }
-
-    /// Builds the request that follows [`Worker::fetch`].
-    pub fn acknowledge(&self, all: &BTreeMap<i32, Outcomes>) -> Request {
-        let partitions = all.iter().map(|(index, outcomes)| {
-            let outcomes = Vec::from_iter(outcomes);
-            let runs = outcomes.chunk_by(|one, next| (one.0 + 1, one.1) == (*next.0, next.1));
-            let batches = runs.map(|run| {
-                message!(AcknowledgementBatch {
-                    first_offset: *run[0].0,
-                    last_offset: *run[run.len() - 1].0,
-                    types: vec![*run[0].1 as i8]
-                })
-            });
-            message!(SharePartition {
-                index: *index,
-                acknowledgements: batches.collect()
-            })
-        });
-        Request::ShareAcknowledge(message!(ShareAcknowledgeRequest {
-            group_id: Some(self.group.clone()),
-            member_id: Some(self.member_id.clone()),
-            session_epoch: 1,
-            is_renew_ack: all
-                .values()
-                .flat_map(Outcomes::values)
-                .any(|it| *it == AcknowledgeType::Renew),
-            topics: self.topics(partitions.collect()),
-        }))
-    }
-}
-
-/// Passes each acquired record to `take`, with the bytes that it borrows from and with its range. Returns what `take` has
-/// decided, and a gap for each offset whose record compaction has removed.
-pub fn read_acquired(
-    fetched: &SharePartitionFetched,
-    limits: ReadLimits,
-    mut take: impl FnMut(Borrowed, &Bytes, &AcquiredRecords) -> Option<AcknowledgeType>,
-) -> Result<Outcomes, ReadError> {
-    let offsets = fetched
-        .acquired
-        .iter()
-        .flat_map(|it| it.first_offset..=it.last_offset);
-    let mut outcomes = Outcomes::from_iter(offsets.map(|it| (it, AcknowledgeType::Gap)));
-    let batches = PartitionFetched {
-        records: fetched.records.clone(),
-        ..Default::default()
-    };
-    read_partition(&batches, &mut 0, limits, |record, plain| {
-        let offset = record.offset;
-        let position = fetched
-            .acquired
-            .partition_point(|it| it.last_offset < offset);
-        if let Some(range) = fetched
-            .acquired
-            .get(position)
-            .filter(|_| outcomes.remove(&offset).is_some())
-        {
-            outcomes.extend(take(record, plain, range).map(|it| (offset, it)));
-        }
-        true
-    })?;
-    Ok(outcomes)
-}
 
 /// The queues of a group.
 pub type Queues = BTreeMap<TopicPartition, SharePartitionOffset>;
@@ -167,17 +53,45 @@ pub fn is_of_other_type(error: ErrorCode) -> bool {
     )
 }
 
-/// Asks for all queues of these groups. With `wants_lag`, the coordinator's broker waits for the partitions' leaders.
-pub fn queues_request<'a>(ids: impl IntoIterator<Item = &'a String>, wants_lag: bool) -> Request {
-    let groups = ids.into_iter().map(|it| {
-        message!(ShareOffsetsQuery {
-            group_id: it.clone(),
-            topics: None
-        })
+/// Asks for all queues of a group, with their lag and their open offsets.
+pub fn open_offsets_request(group: &str) -> Request {
+    let query = message!(ShareOffsetsQuery {
+        group_id: group.into(),
+        topics: None,
+        wants_open_offsets: true
     });
     Request::DescribeShareGroupOffsets(message!(DescribeShareGroupOffsetsRequest {
-        groups: groups.collect(),
-        wants_lag
+        groups: vec![query],
+        wants_lag: true
+    }))
+}
+
+/// The state of open offsets in one word, as the command line and the console show it.
+pub fn state_of(open: &OpenOffsets) -> &'static str {
+    match open.member_id {
+        _ if open.is_dead_letter => "dead-letter",
+        Some(_) => "locked",
+        None if open.remaining_ms > 0 => "delayed",
+        None => "available",
+    }
+}
+
+/// The open offsets of all these queues, as the command line and the console give them in JSON.
+pub fn open_offsets_json(queues: &Queues) -> Value {
+    let all = queues
+        .iter()
+        .flat_map(|(key, it)| it.open_offsets.iter().map(move |it| (key, it)));
+    Value::from_iter(all.map(|(key, it)| {
+        json!({
+            "topic": key.topic,
+            "partition": key.index,
+            "first": it.first_offset,
+            "last": it.last_offset,
+            "delivery_count": it.delivery_count,
+            "state": state_of(it),
+            "holder": it.member_id,
+            "remaining_ms": it.remaining_ms,
+        })
     }))
 }
 
@@ -204,12 +118,18 @@ pub fn queues(
     ids: &[String],
     wants_lag: bool,
 ) -> Result<BTreeMap<String, Queues>, ClientError> {
-    let request = queues_request(ids, wants_lag);
-    check_served(client, &request)?;
+    describe(client, &queues_request(ids, wants_lag))
+}
+
+fn describe(
+    client: &mut Client,
+    request: &Request,
+) -> Result<BTreeMap<String, Queues>, ClientError> {
+    check_served(client, request)?;
     with_retries(|| {
         let groups = response!(
             DescribeShareGroupOffsets,
-            client.call_with_reconnect(&request)?
+            client.call_with_reconnect(request)?
         )
         .groups;
         groups
@@ -219,11 +139,16 @@ pub fn queues(
     })
 }
 
-/// Describes the queues of one share group, with their lag.
+/// Describes the queues of one share group, with their lag and their open offsets.
 pub fn queues_of(client: &mut Client, id: &str) -> Result<Queues, ClientError> {
-    Ok(queues(client, &[id.into()], true)?
+    Ok(describe(client, &open_offsets_request(id))?
         .remove(id)
         .unwrap_or_default())
+}
+
+/// Whether a group's config of this name applies to a share group.
+pub fn is_share_config(name: &str) -> bool {
+    !name.starts_with("consumer.") && !name.starts_with("streams.")
 }
 
 /// Builds the request that makes these queues begin anew. It creates a group that does not exist.

@@ -1,7 +1,5 @@
 //! The requests about transactions: those of a producer, and those with which an operator finds and aborts one.
 
-use std::time::UNIX_EPOCH;
-
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
@@ -223,7 +221,7 @@ pub fn age_ms(transaction: &DescribedTransaction) -> Option<u64> {
     let started_ms = u64::try_from(transaction.start_time_ms)
         .ok()
         .filter(|_| is_open)?;
-    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let now_ms = crate::clock::now_ms() as u64;
     Some(now_ms.saturating_sub(started_ms))
 }
 

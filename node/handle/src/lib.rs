@@ -6,6 +6,7 @@
 
 pub mod admission;
 mod awaited;
+pub mod brokers;
 pub mod connections;
 pub mod event;
 mod handle;

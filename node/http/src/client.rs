@@ -10,14 +10,15 @@ use seedlog_client::routing::{GROUP_KEY, TRANSACTION_KEY};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::QuotaKind;
 use seedlog_core::principal::Identity;
 use seedlog_net::consumer::{
     list_offsets_request, metadata_request, Isolation, TopicPartition, LATEST,
 };
 use tokio::time::{sleep, Instant};
 
-use super::brokers::{Brokers, CLIENT_ID};
 use super::error::{check, ApiError};
+use seedlog_handle::brokers::{Brokers, CLIENT_ID};
 
 /// How long a temporary error is retried.
 const RETRY_WINDOW: Duration = Duration::from_secs(10);
@@ -63,6 +64,19 @@ impl Client {
             id: CLIENT_ID,
             isolation: Isolation::ReadCommitted,
         }
+    }
+
+    /// Fails with 429 while this client must pause.
+    pub fn check_quota(&self, quota: QuotaKind) -> Result<(), ApiError> {
+        let principal = &self.identity.principal;
+        let Some(pause) = self.brokers.pause(quota, principal) else {
+            return Ok(());
+        };
+        let why = format!("{} has exceeded its {}", principal.as_str(), quota.key());
+        Err(ApiError {
+            retry_after: Some(pause.as_secs() + 1),
+            ..ApiError::new(429, why)
+        })
     }
 
     /// Sends a request to a broker, once.

@@ -4,6 +4,7 @@ use hyper::StatusCode;
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_core::api::{AclOperation, AclResourceType};
 use seedlog_core::error_code::ErrorCode;
+use seedlog_handle::brokers::Stopping;
 use seedlog_net::proxy::Failure;
 
 /// The most characters of a message. It may quote a client's text.
@@ -157,10 +158,18 @@ impl ApiError {
 impl From<ClientError> for ApiError {
     fn from(error: ClientError) -> ApiError {
         let code = match error.kind {
-            ClientErrorKind::TopicRecreated { .. } => ApiError::WRONG_STATE,
+            ClientErrorKind::TopicRecreated { .. } | ClientErrorKind::NoDeadLetters { .. } => {
+                ApiError::WRONG_STATE
+            }
             _ => ApiError::kafka(error.code(), "", None).code,
         };
         ApiError::new(code, error.to_string())
+    }
+}
+
+impl From<Stopping> for ApiError {
+    fn from(Stopping: Stopping) -> ApiError {
+        ApiError::unavailable("the broker is shutting down")
     }
 }
 

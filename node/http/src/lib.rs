@@ -10,7 +10,6 @@
 
 mod admin;
 mod body;
-mod brokers;
 mod client;
 mod console;
 mod consumers;
@@ -26,7 +25,7 @@ mod offset_check;
 mod page;
 mod path;
 mod produce;
-pub mod queues;
+mod queues;
 mod reader;
 mod records;
 mod reply;

@@ -18,9 +18,9 @@ use sha2::Sha256;
 use tokio::sync::{oneshot, OnceCell};
 use tokio::time::{sleep_until, Instant};
 
-use super::brokers::Brokers;
 use super::error::ApiError;
 use super::login_tokens::{TokenId, Tokens};
+use seedlog_handle::brokers::Brokers;
 
 /// A check of a password takes milliseconds, so a success is remembered for this long.
 const REMEMBERED_FOR: Duration = Duration::from_secs(10);

@@ -214,9 +214,7 @@ impl Reader {
         positions: &mut Offsets,
         page: &mut Page,
     ) -> Result<Obstacles, ApiError> {
-        client
-            .brokers
-            .check_quota(QuotaKind::Fetch, &client.identity.principal)?;
+        client.check_quota(QuotaKind::Fetch)?;
         let (mut obstacles, turn) = (Obstacles::default(), self.turn.replace(self.turn.get() + 1));
         self.read_at.set(Instant::now());
         let mut shares = Vec::from_iter(

@@ -20,7 +20,6 @@ use seedlog_core::principal::Identity;
 use seedlog_handle::permit::ConnectionPermit;
 use seedlog_handle::Handle;
 
-use super::brokers::Brokers;
 use super::client::Client;
 use super::console::{self, Console};
 use super::consumers::Consumers;
@@ -33,6 +32,7 @@ use super::produce::{self, Producer};
 use super::queues::{self, Memberships};
 use super::reply::{self, Reply};
 use super::{admin, guard, records, search, tail, topics};
+use seedlog_handle::brokers::Brokers;
 
 const OPENAPI: &str = include_str!("openapi.json");
 

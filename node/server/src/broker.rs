@@ -30,7 +30,6 @@ use seedlog_handle::event::Event;
 use seedlog_handle::metrics::lag_watch;
 use seedlog_handle::status::Status;
 use seedlog_handle::Handle;
-use seedlog_http::queues::dead_letters;
 use seedlog_net::peer::frame_bytes_max;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
@@ -359,7 +358,7 @@ impl Shards {
         http.iter().for_each(|url| run.http_ready(url));
         on_ready(Endpoints { kafka, http });
         lag_watch::start(self.handle.clone(), options.lag_warning, options.label())
-            .and_then(|()| dead_letters::start(self.handle.clone(), options.label()))
+            .and_then(|()| crate::dead_letters::start(self.handle.clone(), options.label()))
             .map_err(ServerError::cannot("start a thread"))
     }
 

@@ -10,6 +10,7 @@ mod bootstrap;
 pub mod broker;
 mod budgets;
 mod cpu_pool;
+mod dead_letters;
 pub mod descriptors;
 pub mod error;
 mod exposure;

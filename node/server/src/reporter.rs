@@ -8,6 +8,7 @@ use std::time::Duration;
 use seedlog_base::logging::admin::{self, AdminLog};
 use seedlog_base::logging::audit::AuditLog;
 use seedlog_base::logging::events::{self, FullDisk};
+use seedlog_base::logging::line::{shortened, Line};
 use seedlog_base::logging::metadata::MetadataLog;
 use seedlog_base::logging::quorum::{Heartbeats, QuorumLog};
 use seedlog_base::logging::rate_limit::{RateLimited, RateLimitedByText};
@@ -15,7 +16,7 @@ use seedlog_base::logging::writer::is_enabled;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::config::ClientListener;
 use seedlog_core::contract::peer::PROXY_SINCE;
-use seedlog_core::contract::ShardEvent;
+use seedlog_core::contract::{Discarded, ShardEvent};
 use seedlog_core::ids::{ConnId, NodeId, RequestId};
 use seedlog_core::image::Image;
 use seedlog_core::shard::Shard;
@@ -28,6 +29,8 @@ use tracing::Level;
 const REBALANCES_MAX: u32 = 200;
 /// The same for the events of transactions, which clients can cause at will.
 const TRANSACTIONS_MAX: u32 = 100;
+/// The same for the records that share groups give up.
+const DISCARDS_MAX: u32 = 100;
 
 /// Who has sent a request.
 #[derive(Clone, Copy)]
@@ -54,6 +57,7 @@ pub struct Reporter {
     metadata: MetadataLog,
     rebalances: RateLimited,
     transactions: RateLimited,
+    discards: RateLimited,
     damage: RateLimitedByText,
     full_disk: FullDisk,
     is_out_of_space: bool,
@@ -76,6 +80,7 @@ impl Reporter {
             metadata: MetadataLog::default(),
             rebalances: RateLimited::new(REBALANCES_MAX, Duration::from_secs(10)),
             transactions: RateLimited::new(TRANSACTIONS_MAX, Duration::from_secs(10)),
+            discards: RateLimited::new(DISCARDS_MAX, Duration::from_secs(10)),
             damage: RateLimitedByText::default(),
             full_disk: FullDisk::default(),
             is_out_of_space: false,
@@ -124,6 +129,39 @@ impl Reporter {
             counters.requests.close(conn);
         }
         self.admin.close(conn);
+    }
+
+    /// Share groups have given these records up without a dead letter.
+    pub fn discarded(&mut self, all: Vec<Discarded>) {
+        for it in all {
+            let (group, records, first) = (shortened(&it.group), it.records, it.offsets.start);
+            let cause = if it.is_rejected {
+                "rejected"
+            } else {
+                "delivery_limit"
+            };
+            let what = match records {
+                1 => format!("offset {first}"),
+                _ => format!(
+                    "{records} records between the offsets {first} and {}",
+                    it.offsets.end - 1
+                ),
+            };
+            let why = if it.is_rejected {
+                "a member's rejection"
+            } else {
+                "the delivery limit"
+            };
+            let partition = format!("{}/{}", it.topic, it.partition.index);
+            let text = format!("share group {group} has given up {what} of {partition} after {why}, without a dead letter");
+            let line = Line::event(Level::WARN, "queue_records_discarded", text)
+                .with("group", group)
+                .with("topic", it.topic)
+                .with("partition", it.partition.index)
+                .with("records", records)
+                .with("cause", cause);
+            self.discards.log_line(line.of(self.label));
+        }
     }
 
     /// A turn has ended with these events.

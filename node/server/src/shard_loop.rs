@@ -691,6 +691,7 @@ impl ShardLoop {
     /// Passes the events of a turn to the metrics, the peer links, the main thread and the log.
     fn report_events(&mut self, now: Now, out: &mut Effects) {
         self.reporter.turn(&self.shard, now.mono, &out.notes);
+        self.reporter.discarded(self.shard.take_discarded());
         for note in out.notes.drain(..) {
             if let (ShardEvent::PeerAddress { node, address }, Some(peers)) =
                 (&note, &self.context.peers)

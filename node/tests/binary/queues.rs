@@ -1,7 +1,8 @@
 //! Tests of `seedlog consume --queue`, and of `seedlog group` for share groups.
 
+use std::collections::BTreeSet;
 use std::fs::File;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use crate::cluster::{consumed, produce};
 use crate::metrics::value;
@@ -70,6 +71,201 @@ fn records_that_a_worker_cannot_print_come_again() {
             .count(),
         10
     );
+}
+
+/// A worker of the group `g` that runs `script` in the site's folder.
+fn executing(site: &Site, broker: &Broker, flags: &str, script: &str) -> Command {
+    let mut command = seedlog();
+    command.args(words(&format!(
+        "consume t --queue g {flags} -b {}",
+        broker.address
+    )));
+    command.args(["--exec", script]).current_dir(&site.0);
+    command
+}
+
+#[test]
+fn the_exit_code_of_a_command_accepts_or_releases_its_job() {
+    let site = Site::new("queue-exec");
+    let broker = with_jobs(&site);
+    let script = r#"read job; echo "$job:$JOB_DELIVERY_COUNT"; [ "$JOB_TOPIC/$JOB_PARTITION/$JOB_OFFSET" = "t/0/$job" ] &&
+        case $job:$JOB_DELIVERY_COUNT in 1:1) exit 3;; 1:2) kill -KILL $$;; esac"#;
+    let out = output_of(&mut executing(&site, &broker, "-n 5", script));
+    assert_eq!(
+        String::from_utf8_lossy(&out.stdout),
+        "0:1\n1:1\n1:2\n1:3\n2:1\n"
+    );
+    assert_eq!(
+        String::from_utf8_lossy(&out.stderr),
+        "seedlog: job t/0 at offset 1 has failed in attempt 1 (exit status: 3); it comes again unless that was its last\n\
+         seedlog: job t/0 at offset 1 has failed in attempt 2 (signal: 9 (SIGKILL)); it comes again unless that was its last\n"
+    );
+    // A worker that dies loses neither its job nor the later ones.
+    output_of(&mut executing(&site, &broker, "-n 9", "kill -KILL $PPID"));
+    let rest = run(&broker, "consume t --queue g --until-end");
+    assert_eq!(
+        rest.lines().collect::<BTreeSet<_>>(),
+        ["3", "4", "5", "6", "7", "8", "9"].into()
+    );
+}
+
+#[test]
+fn a_command_gets_a_record_as_bytes_and_need_not_read_it() {
+    let site = Site::new("queue-exec-bytes");
+    let broker = restarted(&site);
+    let awkward = b"$(touch made); `touch made` \x1b[2J \xff\0 '\n";
+    client_with(
+        &broker,
+        &words("produce t"),
+        &[&awkward[..], &[b'x'; 500_000], b"\n"].concat(),
+    );
+    assert_eq!(
+        output_of(&mut executing(&site, &broker, "-n 1", "cat")).stdout,
+        awkward
+    );
+    assert!(!site.0.join("made").exists());
+    assert!(
+        output_of(&mut executing(&site, &broker, "--until-end", "true"))
+            .status
+            .success()
+    );
+    assert!(run(&broker, "group describe g").contains("start=2 open=0 lag=0"));
+}
+
+#[test]
+fn a_command_that_cannot_run_spends_no_attempt() {
+    let site = Site::new("queue-exec-slips");
+    let broker = with_jobs(&site);
+    site.write("plain", "true\n");
+    for (script, cause) in [
+        (" ", "is empty"),
+        ("if true", "is not valid"),
+        ("./absent", "could not run (exit status: 127)"),
+        ("./plain", "could not run (exit status: 126)"),
+    ] {
+        let out = output_of(&mut executing(&site, &broker, "--until-end", script));
+        assert!(
+            !out.status.success() && String::from_utf8_lossy(&out.stderr).contains(cause),
+            "{out:?}"
+        );
+    }
+    // Ctrl-C reaches the worker and its command.
+    output_of(&mut executing(
+        &site,
+        &broker,
+        "--until-end",
+        "kill -INT $PPID; kill -TERM $$",
+    ));
+    let script = "echo $JOB_OFFSET:$JOB_DELIVERY_COUNT";
+    assert_eq!(
+        output_of(&mut executing(&site, &broker, "-n 2", script)).stdout,
+        b"0:1\n1:1\n"
+    );
+}
+
+#[test]
+fn from_applies_only_to_a_topic_that_the_group_has_never_read() {
+    let site = Site::new("queue-from");
+    let broker = with_jobs(&site);
+    let work = || run(&broker, "consume t --queue g --from end --until-end");
+    assert_eq!(work(), "");
+    run(&broker, "topic alter t --partitions 2");
+    client_with(&broker, &words("produce t -p 1"), b"added\n");
+    assert_eq!(work(), "added\n");
+
+    // The worker of another topic keeps this one from setting the start.
+    client_with(&broker, &words("produce t"), b"job\n");
+    client_with(&broker, &words("produce u"), b"skipped\n");
+    let script = format!(
+        "{} consume u --queue g --until-end -b {}",
+        env!("CARGO_BIN_EXE_seedlog"),
+        broker.address
+    );
+    let out = output_of(&mut executing(&site, &broker, "-n 1", &script));
+    assert!(
+        String::from_utf8_lossy(&out.stderr).contains("warning: group g has members"),
+        "{out:?}"
+    );
+}
+
+#[test]
+fn a_stalled_coordinator_costs_a_long_job_no_lock() {
+    let (data, site) = (
+        scratch_dir("queue-stalled-coordinator"),
+        Site::new("queue-stalled"),
+    );
+    let [one, two, _three] = [1, 2, 3].map(|id| racked(&data, 8370, id)).map(ready);
+    for (topic, replicas) in [("t", "1"), ("__consumer_offsets", "2")] {
+        run(
+            &one,
+            &format!("topic create {topic} --partitions 1 --config min.insync.replicas=1"),
+        );
+        run(
+            &one,
+            &format!("cluster reassign {topic} --replicas {replicas} --wait"),
+        );
+    }
+    run(
+        &one,
+        "group config g share.record.lock.duration.ms=3000 share.heartbeat.interval.ms=100",
+    );
+    produce(&one, 0..1);
+    let script = "touch began; until [ -e done ]; do sleep 0.05; done";
+    let worker = executing(&site, &one, "-n 1", script)
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("started");
+    until(
+        || site.0.join("began").exists().to_string(),
+        |it| it == "true",
+    );
+    suspend(&two.process);
+    // The fencing takes longer than a lock lasts.
+    wait_for_output(&one, "cluster members", "fenced");
+    send(&two, "-CONT");
+    wait_for_output(&one, "group describe g", "status=locked");
+    site.write("done", "");
+    let out = ended(worker);
+    assert!(out.status.success() && out.stderr.is_empty(), "{out:?}");
+}
+
+#[test]
+fn a_long_job_keeps_its_lock_and_ends_after_a_signal() {
+    let site = Site::new("queue-exec-long");
+    let broker = with_jobs(&site);
+    run(&broker, "group config g share.record.lock.duration.ms=2000");
+    let script = "touch began; until [ -e done ]; do sleep 0.05; done";
+    let worker = executing(&site, &broker, "-n 9", script)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("started");
+    until(
+        || site.0.join("began").exists().to_string(),
+        |it| it == "true",
+    );
+    send_to(&worker, "-TERM");
+    // A later lock of the same duration times out, so the first would have too.
+    let mut stalled = executing(&site, &broker, "-n 1", "kill -STOP $PPID")
+        .spawn()
+        .expect("started");
+    let timed_out = || {
+        value(
+            &site.metrics(),
+            "seedlog_queue_outcomes_total{outcome=\"timed_out\"}",
+        )
+        .to_string()
+    };
+    until(timed_out, |it| it != "0");
+    stalled
+        .kill()
+        .and_then(|()| stalled.wait())
+        .expect("killed");
+    site.write("done", "");
+    let out = ended(worker);
+    assert!(out.status.success() && out.stderr.is_empty(), "{out:?}");
+    assert_eq!(timed_out(), "1");
+    assert!(run(&broker, "group describe g").contains("start=1 open=1 lag=9"));
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn faults_of(line: &str, all: &[File]) -> Vec<String> {
     };
     let finders = rest.split(['[', ']']).nth(1).unwrap_or_default();
     let mut faults = Vec::new();
-    let calls = [("core/src/", "planted!("), ("net/src/proxy/", ".plants(")];
+    let calls = [("core/src/", "planted!("), ("net/src/", ".plants(")];
     let mut sites = calls.into_iter().flat_map(|(folder, call)| {
         let files = all.iter().filter(move |(path, _)| path.starts_with(folder));
         files.flat_map(move |(_, text)| text.split(call).skip(1))

@@ -185,13 +185,7 @@ pub fn print_configs(
 ) -> Result<(), CommandError> {
     configs.sort_by(|one, other| one.name.cmp(&other.name));
     if output == Output::Json {
-        let each = configs.iter().map(|it| {
-            (
-                &it.name,
-                json!({"value": it.value, "source": config_source(it)}),
-            )
-        });
-        return print_json(&each.collect());
+        return print_json(&configs_json(&configs));
     }
     let rows = configs.iter().map(|it| {
         [
@@ -201,4 +195,15 @@ pub fn print_configs(
         ]
     });
     print_rows(output, ["CONFIG", "VALUE", "SOURCE"], rows)
+}
+
+/// The value and the source of each config, by its name.
+pub fn configs_json(configs: &[DescribedConfig]) -> serde_json::Value {
+    let each = configs.iter().map(|it| {
+        (
+            &it.name,
+            json!({"value": it.value, "source": config_source(it)}),
+        )
+    });
+    each.collect()
 }

@@ -1,8 +1,10 @@
 //! `seedlog consume`: fetches the records of topics and prints them, optionally as a member of a group.
 
+mod exec;
 mod member;
 mod options;
 mod reader;
+mod share_member;
 mod worker;
 
 use std::collections::BTreeMap;

@@ -35,10 +35,15 @@ pub struct Consume {
     /// only to partitions without a committed offset.
     #[arg(long, short = 'g', conflicts_with = "partition")]
     pub group: Option<String>,
-    /// Join this share group, take records beside its other workers, and accept what was printed. --from then applies
-    /// only to partitions that the group has never read, and only if it has no members.
+    /// Join this share group, take records beside its other workers, and accept what was printed. A pipe takes up to 500
+    /// records at once, which are lost if its reader dies; --exec accepts only what has succeeded. --from applies only
+    /// if the group has never read the topic, and has no members.
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "filter", "isolation"])]
     pub queue: Option<String>,
+    /// Run this shell command for each record of --queue, with the record on its standard input. Exit code 0 accepts the
+    /// record, and any other releases it. JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_DELIVERY_COUNT are set.
+    #[arg(long, value_name = "COMMAND", requires = "queue", conflicts_with_all = ["group", "partition", "filter", "isolation"])]
+    pub exec: Option<String>,
     /// Read only this partition.
     #[arg(long, short = 'p')]
     pub partition: Option<i32>,

@@ -1,7 +1,7 @@
-//! `seedlog consume --queue`: a member of a share group that accepts each record once it is printed and flushed.
+//! `seedlog consume --queue`: a worker of a share group.
 //!
-//! There is no heartbeat thread, and no lock is renewed. Records whose output blocks for longer than their lock go to other
-//! workers too.
+//! Without `--exec` it accepts each record once it is printed and flushed, and renews no lock. With `--exec` it takes one
+//! record at a time, and the command's exit code decides.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -10,35 +10,47 @@ use std::time::{Duration, Instant};
 
 use seedlog_base::logging::writer::report_error;
 use seedlog_base::random;
-use seedlog_client::error::{check_code, check_response, with_retries, ClientError, Retries};
-use seedlog_client::queues::{self, read_acquired, Worker};
+use seedlog_client::error::{check_code, ClientError, Retries};
 use seedlog_client::records::READ_LIMITS;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::check_topic_id;
-use seedlog_client::{groups, response};
+use seedlog_client::{groups, queues, response};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_net::consumer::{is_fenced, Offsets, TopicPartition};
+use seedlog_net::consumer::{read_acquired, Offsets, Outcomes, TopicPartition, Worker};
+use seedlog_net::records::Record;
 
+use super::exec::{self, Job};
 use super::reader::{check_output_open, unreadable, watch_signals, Printed, Reader, IDLE};
+use super::share_member::{Locks, ShareMember};
 use crate::advice::with_advice;
 use crate::error::CommandError;
 use crate::group::name::find_group;
+use crate::record_text::Printer;
 
 /// The most records of one fetch, as in Kafka's Java client.
 const RECORDS_MAX: u64 = 500;
 /// The waits at all leaders take so long together.
 const ROUND_MS: i32 = 200;
+/// The pause after a failed job doubles between these bounds. A command that always fails would otherwise spend the
+/// attempts of hundreds of jobs in a second.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-struct Member {
-    worker: Worker,
-    epoch: i32,
-    heartbeat_at: Instant,
-    assigned: Vec<i32>,
+struct Work<'a> {
+    client: &'a mut Client,
+    reader: &'a Reader<'a>,
+    printed: &'a mut Printed,
+    member: ShareMember,
+    /// Whether a signal has come.
+    is_stopped: &'a dyn Fn() -> bool,
+    last_leader: NodeId,
+    /// The pause after the last job, which is zero if that has succeeded, and its end.
+    pause: Duration,
+    paused_until: Instant,
 }
 
-/// Makes the partitions that the group has never read begin at `--from`.
+/// Makes a group that has never read the topic begin at `--from`.
 fn start_queues(
     client: &mut Client,
     group: &str,
@@ -54,98 +66,178 @@ fn start_queues(
             "{group} is a consumer group; use --group, or another id"
         )));
     }
-    if described.is_some_and(|it| !it.members.is_empty()) {
+    // A partition that was added since begins at its first record.
+    let has_begun = |client: &mut Client| {
+        queues::queues_of(client, group).map(|all| all.keys().any(|it| it.topic == topic.name()))
+    };
+    if has_begun(client)? {
         return Ok(());
     }
-    let known = queues::queues_of(client, group)?;
     let starts = reader.options.from.offsets(client, topic, &reader.ends)?;
+    let skips_records = starts
+        .iter()
+        .any(|(index, offset)| *offset < reader.ends[index]);
     let starts = starts
         .into_iter()
         .map(|(index, offset)| (TopicPartition::new(topic.name(), index), offset));
-    let starts = Offsets::from_iter(starts.filter(|it| !known.contains_key(&it.0)));
-    match (!starts.is_empty()).then(|| queues::reset(client, group, &starts)) {
-        Some(Err(failure)) if failure.code() != ErrorCode::NonEmptyGroup => Err(failure.into()),
-        _ => Ok(()),
+    match queues::reset(client, group, &Offsets::from_iter(starts)) {
+        Err(failure) if failure.code() == ErrorCode::NonEmptyGroup => {}
+        other => return Ok(other?),
     }
+    if skips_records && !has_begun(client)? {
+        report_error(&format!(
+            "warning: group {group} has members, so it begins on {} by its share.auto.offset.reset, which skips the present \
+             records unless it is earliest; to get them, stop the members and run `seedlog group reset`",
+            topic.name()
+        ));
+    }
+    Ok(())
 }
 
-impl Member {
-    fn heartbeat(&mut self, client: &mut Client) -> Result<(), ClientError> {
-        let request = self.worker.heartbeat(self.epoch);
-        let response = with_retries(|| {
-            let response = client.call_with_reconnect(&request)?;
-            check_response(&response, &format!("member of group {}", self.worker.group))?;
-            Ok(response!(ShareGroupHeartbeat, response))
+impl Work<'_> {
+    /// Passes each acquired record of a partition to `take`, with its delivery count. Returns the outcomes if all are accepted.
+    fn read(
+        &mut self,
+        part: &SharePartitionFetched,
+        mut take: impl FnMut(Record, i16),
+    ) -> Result<Outcomes, ClientError> {
+        let (outcomes, failed) = read_acquired(part, READ_LIMITS, |record, plain, range| {
+            take(record.into_record(plain), range.delivery_count);
+            self.printed.left = self.printed.left.saturating_sub(1);
+            self.printed.bar.inc(1);
+            Some(AcknowledgeType::Accept)
         });
-        let response = match response {
-            Err(failure) if is_fenced(failure.code()) && self.epoch != 0 => {
-                self.epoch = 0;
-                return Ok(());
-            }
-            other => other?,
-        };
-        self.epoch = response.member_epoch;
-        self.heartbeat_at = Instant::now()
-            + Duration::from_millis(response.heartbeat_interval_ms.unsigned_abs().into());
-        if let Some(Assigned { topics }) = response.assignment {
-            let own = topics
-                .into_iter()
-                .filter(|it| it.topic_id == self.worker.topic.id);
-            self.assigned = own.flat_map(|it| it.partitions).collect();
-            // The topic may have been recreated, or the coordinator may not know it yet.
-            if self.assigned.is_empty() {
-                check_topic_id(client, &self.worker.topic)?;
-            }
-        }
-        Ok(())
+        failed.map_or(Ok(outcomes), |it| {
+            Err(unreadable(&self.fetch_of(part), it.error).into())
+        })
     }
 
-    /// Prints the records of one leader's response, and then accepts them. Returns the first error of a partition.
-    fn print(
-        &self,
-        client: &mut Client,
-        node: NodeId,
-        response: ShareFetchResponse,
-        reader: &Reader,
-        printed: &mut Printed,
-    ) -> Result<Option<ClientError>, CommandError> {
-        let name = &self.worker.topic.name;
-        let (printer, mut out) = (
-            reader.options.printer(name),
-            io::BufWriter::new(io::stdout().lock()),
-        );
-        let mut error = check_code(
-            response.error,
-            &format!("group {}", self.worker.group),
-            response.error_message.as_deref(),
-        )
-        .err();
-        let mut outcomes = BTreeMap::new();
-        for part in response.topics.iter().flat_map(|it| &it.partitions) {
-            let what = format!("fetch of {name}/{}", part.index);
-            error = error.or(check_code(part.error, &what, part.error_message.as_deref()).err());
-            let mut written = Ok(());
-            let read = read_acquired(part, READ_LIMITS, |record, plain, _| {
-                if written.is_ok() {
-                    written = printer.print(&mut out, part.index, &record.into_record(plain));
-                }
-                printed.left = printed.left.saturating_sub(1);
-                printed.bar.inc(1);
-                Some(AcknowledgeType::Accept)
-            });
-            written
-                .and_then(|()| out.flush())
+    fn fetch_of(&self, part: &SharePartitionFetched) -> String {
+        format!("fetch of {}/{}", self.reader.topic.name, part.index)
+    }
+
+    fn print(&mut self, part: &SharePartitionFetched) -> Result<Outcomes, CommandError> {
+        let printer = self.reader.options.printer(&self.reader.topic.name);
+        let mut out = io::BufWriter::new(io::stdout().lock());
+        let mut written = Ok(());
+        let outcomes = self.read(part, |record, _| {
+            if written.is_ok() {
+                written = printer.print(&mut out, part.index, &record);
+            }
+        });
+        written
+            .and_then(|()| out.flush())
+            .map_err(CommandError::output)?;
+        Ok(outcomes?)
+    }
+
+    /// Runs the command for the acquired record of a partition, and keeps its lock meanwhile.
+    fn execute(
+        &mut self,
+        command: &str,
+        part: &SharePartitionFetched,
+        locks: &mut Locks,
+    ) -> Result<Outcomes, CommandError> {
+        let topic = &self.reader.topic.name;
+        let printer = Printer {
+            is_terminal: false,
+            ..self.reader.options.printer(topic)
+        };
+        let mut records = Vec::new();
+        let mut outcomes = self.read(part, |record, count| records.push((record, count)))?;
+        for (record, delivery_count) in records {
+            let (partition, offset) = (part.index, record.offset);
+            let mut input = Vec::new();
+            printer
+                .print(&mut input, partition, &record)
                 .map_err(CommandError::output)?;
-            let read = read.map_err(|it| ClientError::from(unreadable(&what, it)))?;
-            outcomes.extend((!read.is_empty()).then_some((part.index, read)));
+            let job = Job {
+                topic,
+                partition,
+                offset,
+                delivery_count,
+                input,
+            };
+            let name = format!("job {topic}/{partition} at offset {offset}");
+            let renewals = BTreeMap::from([(
+                partition,
+                Outcomes::from([(offset, AcknowledgeType::Renew)]),
+            )]);
+            let what = format!("renewing the lock of {name}");
+            let status = exec::run(command, job, || {
+                self.member.keep_membership(
+                    &self.reader.options.target.bootstrap,
+                    self.client.security(),
+                );
+                if let Err(failure) = self.member.renew(self.client, locks, &renewals, &what) {
+                    report_error(&format!(
+                        "{failure}; its lock has ended, or share.renew.acknowledge.enable is false, so the job may come again"
+                    ));
+                }
+            })?;
+            if exec::has_not_run(status) {
+                self.member.give_back(self.client, locks.leader);
+                return Err(CommandError::failed(format!(
+                    "the command of --exec could not run ({status}); {name} has spent no attempt"
+                )));
+            }
+            if exec::is_interrupted(status, self.is_stopped) {
+                self.member.give_back(self.client, locks.leader);
+                report_error(&format!(
+                    "{name} was interrupted ({status}), and has spent no attempt"
+                ));
+                return Ok(Outcomes::new());
+            }
+            self.pause = if status.success() {
+                Duration::ZERO
+            } else {
+                report_error(&format!(
+                    "{name} has failed in attempt {delivery_count} ({status}); it comes again unless that was its last"
+                ));
+                outcomes.insert(offset, AcknowledgeType::Release);
+                (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX)
+            };
+            self.paused_until = Instant::now() + self.pause;
         }
-        if !outcomes.is_empty() {
-            let response = client.call_at(node, &self.worker.acknowledge(&outcomes));
+        Ok(outcomes)
+    }
+
+    /// Handles the records of one leader's response, and then acknowledges them. Returns the first error of a partition.
+    fn handle(
+        &mut self,
+        leader: NodeId,
+        response: ShareFetchResponse,
+    ) -> Result<Option<ClientError>, CommandError> {
+        let group = format!("group {}", self.member.worker.group);
+        let mut error = check_code(response.error, &group, response.error_message.as_deref()).err();
+        let mut locks = Locks::of(leader, &response);
+        let mut all = BTreeMap::new();
+        for part in response.topics.iter().flat_map(|it| &it.partitions) {
+            error = error.or(check_code(
+                part.error,
+                &self.fetch_of(part),
+                part.error_message.as_deref(),
+            )
+            .err());
+            let outcomes = match &self.reader.options.exec {
+                Some(command) => self.execute(command, part, &mut locks)?,
+                None => self.print(part)?,
+            };
+            all.extend((!outcomes.is_empty()).then_some((part.index, outcomes)));
+        }
+        if !all.is_empty() {
+            let verb = if self.pause.is_zero() {
+                "accepting"
+            } else {
+                "releasing"
+            };
+            let what = format!("{verb} records of {}", self.reader.topic.name);
             if let Err(failure) =
-                response.and_then(|it| check_response(&it, &format!("accepting records of {name}")))
+                self.member
+                    .acknowledge(self.client, &mut locks, &all, &self.reader.topic.name)
             {
                 report_error(&format!(
-                    "{}; they may be delivered again",
+                    "{what} has failed, so they may come again: {}",
                     with_advice(&failure)
                 ));
             }
@@ -153,55 +245,38 @@ impl Member {
         Ok(error)
     }
 
-    fn by_leader(&self, client: &mut Client) -> Result<BTreeMap<NodeId, Vec<i32>>, ClientError> {
-        let (mut all, mut leaderless) = (BTreeMap::<_, Vec<_>>::new(), None);
-        for index in &self.assigned {
-            match client.leader(&self.worker.topic.name, *index) {
-                Ok(leader) => all.entry(leader).or_default().push(*index),
-                Err(failure) => leaderless = Some(failure),
-            }
-        }
-        leaderless.filter(|_| all.is_empty()).map_or(Ok(all), Err)
+    fn may_fetch(&self) -> bool {
+        self.printed.left > 0 && Instant::now() >= self.paused_until
     }
 
     /// Fetches from each leader in turn. Returns the first error of a broker.
-    fn round(
-        &self,
-        client: &mut Client,
-        is_busy: bool,
-        reader: &Reader,
-        printed: &mut Printed,
-    ) -> Result<Option<ClientError>, CommandError> {
-        let leaders = match self.by_leader(client) {
+    fn round(&mut self, is_busy: bool) -> Result<Option<ClientError>, CommandError> {
+        let leaders = match self.member.by_leader(self.client) {
             Ok(leaders) => leaders,
             Err(failure) => return Ok(Some(failure)),
         };
-        if leaders.is_empty() {
+        if leaders.is_empty() || !self.may_fetch() {
             thread::sleep(IDLE);
         }
+        let records_max = self.reader.options.exec.as_ref().map_or(RECORDS_MAX, |_| 1);
         let mut first_error = None;
-        for (node, indexes) in &leaders {
-            if printed.left == 0 {
+        // A pause ends a round early, so the next one begins after the leader that was asked last.
+        let mut in_turn = Vec::from_iter(&leaders);
+        in_turn.sort_by_key(|(node, _)| **node <= self.last_leader);
+        for (node, indexes) in in_turn {
+            if !self.may_fetch() || (self.is_stopped)() {
                 break;
             }
+            self.last_leader = *node;
             let wait_ms = if is_busy {
                 0
             } else {
                 ROUND_MS / leaders.len() as i32
             };
-            let request = Request::ShareFetch(self.worker.fetch(
-                indexes,
-                printed.left.min(RECORDS_MAX) as i32,
-                wait_ms,
-            ));
-            let error = match client.call_at(*node, &request) {
-                Ok(response) => self.print(
-                    client,
-                    *node,
-                    response!(ShareFetch, response),
-                    reader,
-                    printed,
-                )?,
+            let records = self.printed.left.min(records_max) as i32;
+            let request = Request::ShareFetch(self.member.worker.fetch(indexes, records, wait_ms));
+            let error = match self.client.call_at(*node, &request) {
+                Ok(response) => self.handle(*node, response!(ShareFetch, response))?,
                 Err(failure) => Some(failure.retriable_if_unreachable()),
             };
             first_error = first_error.or(error);
@@ -210,37 +285,31 @@ impl Member {
     }
 
     /// Whether the group is done with the offsets that the topic had when the command began.
-    fn is_at_end(&self, client: &mut Client, reader: &Reader) -> Result<bool, ClientError> {
-        let all = queues::queues_of(client, &self.worker.group)?;
-        Ok(reader.ends.iter().all(|(index, end)| {
-            let queue = all.get(&TopicPartition::new(&self.worker.topic.name, *index));
+    fn is_at_end(&mut self) -> Result<bool, ClientError> {
+        let all = queues::queues_of(self.client, &self.member.worker.group)?;
+        Ok(self.reader.ends.iter().all(|(index, end)| {
+            let queue = all.get(&TopicPartition::new(&self.reader.topic.name, *index));
             queue.is_some_and(|it| it.start_offset >= *end || it.lag == 0)
         }))
     }
 
-    fn run(
-        &mut self,
-        client: &mut Client,
-        reader: &Reader,
-        printed: &mut Printed,
-    ) -> Result<(), CommandError> {
-        let (is_stopped, mut retries, mut is_busy) = (watch_signals()?, Retries::default(), false);
-        while printed.left > 0 && !is_stopped() {
+    fn run(&mut self) -> Result<(), CommandError> {
+        let mut retries = Retries::default();
+        let mut is_busy = false;
+        while self.printed.left > 0 && !(self.is_stopped)() {
             check_output_open()?;
-            if Instant::now() >= self.heartbeat_at {
-                self.heartbeat(client)?;
-            }
-            let before = printed.left;
-            let error = self.round(client, is_busy, reader, printed)?;
-            is_busy = printed.left < before;
+            self.member.heartbeat(self.client, false)?;
+            let before = self.printed.left;
+            let error = self.round(is_busy)?;
+            is_busy = self.printed.left < before;
             match error.filter(|_| !is_busy) {
                 // The heartbeat connects again, and finds out whether the topic is gone.
                 Some(failure) if retries.allow(&failure) => {
                     thread::sleep(IDLE);
-                    self.heartbeat_at = Instant::now();
+                    self.member.heartbeat(self.client, true)?;
                 }
                 Some(failure) => return Err(failure.into()),
-                None if reader.options.until_end && self.is_at_end(client, reader)? => break,
+                None if self.reader.options.until_end && self.is_at_end()? => break,
                 None => retries = Retries::default(),
             }
         }
@@ -248,7 +317,7 @@ impl Member {
     }
 }
 
-/// Works until a signal comes, enough is printed, or with `--until-end` the group is done with the end offsets.
+/// Works until a signal comes, enough records are taken, or with `--until-end` the group is done with the end offsets.
 pub fn work(
     client: &mut Client,
     group: &str,
@@ -256,23 +325,27 @@ pub fn work(
     topic: &TopicMetadata,
     printed: &mut Printed,
 ) -> Result<(), CommandError> {
+    reader.options.exec.as_deref().map_or(Ok(()), exec::check)?;
     let group = find_group(client, group)?;
     start_queues(client, &group, reader, topic)?;
-    let mut member = Member {
-        worker: Worker {
-            group,
-            member_id: random::uuid()?.to_base64(),
-            topic: reader.topic.clone(),
-        },
-        epoch: 0,
-        heartbeat_at: Instant::now(),
-        assigned: Vec::new(),
+    let member = ShareMember::new(Worker {
+        group,
+        member_id: random::uuid()?.to_base64(),
+        topic: reader.topic.clone(),
+    });
+    let mut work = Work {
+        client,
+        reader,
+        printed,
+        member,
+        is_stopped: &watch_signals()?,
+        last_leader: NodeId::NONE,
+        pause: Duration::ZERO,
+        paused_until: Instant::now(),
     };
-    let outcome = member.run(client, reader, printed);
-    // A member that cannot leave is removed after its session timeout.
-    if member.epoch > 0 && !outcome.as_ref().is_err_and(CommandError::is_unreachable) {
-        member.epoch = LEAVES;
-        let _ = member.heartbeat(client);
+    let outcome = work.run();
+    if !outcome.as_ref().is_err_and(CommandError::is_unreachable) {
+        work.member.leave(work.client);
     }
     outcome
 }

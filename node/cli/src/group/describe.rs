@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_base::logging::escape;
 use seedlog_client::groups::{self, Described};
-use seedlog_client::queues::{queues_of, Queues, SHARE};
+use seedlog_client::queues::SHARE;
 use serde_json::{json, Value};
 
 use crate::error::CommandError;
 use crate::group::name::find_group;
+use crate::group::queues::ShareDetails;
 use crate::output::{or_dash, print_json, print_line, print_table, Output};
 use crate::target::Target;
 
@@ -67,7 +68,12 @@ pub fn describe(
     let name = &find_group(client, typed)?;
     let group = groups::describe_one(client, name, why)?.ok_or_else(|| not_found(name))?;
     if group.protocol == SHARE {
-        return print_queues(&group, &queues_of(client, name)?, output);
+        let details = ShareDetails::of(client, name)?;
+        if output == Output::Json {
+            return print_json(&details.add_to(as_json(&group, details.partitions_json())));
+        }
+        print_members(&group, false, output)?;
+        return details.print(output);
     }
     let committed = groups::committed_by(client, name)?;
     let owners: BTreeMap<_, _> = (group.members.iter())
@@ -101,40 +107,6 @@ pub fn describe(
     rows.try_for_each(|[topic, index, at, end, lag, owner]| {
         print_line(&format!(
             "  {topic}/{index}  committed={at} end={end} lag={lag} owner={owner}"
-        ))
-    })
-}
-
-fn print_queues(group: &Described, queues: &Queues, output: Output) -> Result<(), CommandError> {
-    let each = queues.iter().map(|(key, it)| {
-        // Kafka does not tell the open offsets, and a leader may not have told its end.
-        let (open, lag) = (
-            (it.end_offset >= 0).then_some(it.open),
-            (it.lag >= 0).then_some(it.lag),
-        );
-        (key, it.start_offset, open, lag)
-    });
-    if output == Output::Json {
-        let each = each.map(|(key, start, open, lag)| json!({"topic": key.topic, "partition": key.index, "start": start, "open": open, "lag": lag}));
-        return print_json(&as_json(group, each.collect()));
-    }
-    print_members(group, false, output)?;
-    let mut rows = each.map(|(key, start, open, lag)| {
-        [
-            escape::name(&key.topic),
-            key.index.to_string(),
-            start.to_string(),
-            or_dash(open),
-            or_dash(lag),
-        ]
-    });
-    if output == Output::Terminal {
-        print_line("")?;
-        return print_table(["TOPIC", "PARTITION", "START", "OPEN", "LAG"], rows);
-    }
-    rows.try_for_each(|[topic, index, start, open, lag]| {
-        print_line(&format!(
-            "  {topic}/{index}  start={start} open={open} lag={lag}"
         ))
     })
 }

@@ -1,8 +1,11 @@
-//! `seedlog group`: lists, describes, configures, resets and deletes consumer groups and share groups.
+//! `seedlog group`: lists, describes, configures, resets and deletes consumer groups and share groups, and resends dead
+//! letters.
 
 mod config;
 mod describe;
 pub mod name;
+mod queues;
+mod resend;
 mod reset;
 
 use clap::Subcommand;
@@ -28,7 +31,8 @@ pub enum Group {
         #[command(flatten)]
         target: Target,
     },
-    /// Show a group's members, its committed offsets or queues, and its lag.
+    /// Show a group's members, its committed offsets or queues, and its lag. A share group also shows its open
+    /// jobs and its configs.
     Describe {
         /// Group id.
         name: String,
@@ -42,6 +46,8 @@ pub enum Group {
     Config(config::Config),
     /// Reset the offsets of a group that has no members. This is a dry run unless --execute is given.
     Reset(reset::Reset),
+    /// Send a share group's dead letters back to their topics, each once. This is a dry run unless --execute is given.
+    Resend(resend::Resend),
     /// Delete a group that has no members, and its offsets.
     #[command(visible_alias = "delete")]
     Rm {
@@ -59,6 +65,7 @@ pub fn run(command: &Group, output: Output) -> Result<(), CommandError> {
         Group::Describe { name, why, target } => describe::describe(target, name, *why, output),
         Group::Config(options) => config::config(options, output),
         Group::Reset(options) => reset::reset(options, output),
+        Group::Resend(options) => resend::resend(options, output),
         Group::Rm { name, target } => remove(target, name, output),
     }
 }

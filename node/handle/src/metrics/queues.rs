@@ -47,6 +47,11 @@ pub fn write(shards: &[QueueReport], page: &mut Page) -> fmt::Result {
         outcomes,
     )?;
     page.counter(
+        "seedlog_queue_discarded_records",
+        "Records that were rejected or have reached the delivery limit, and have no dead letter",
+        sum(|it| it.discarded),
+    )?;
+    page.counter(
         "seedlog_queue_saves",
         "Saves of queues that a coordinator has confirmed",
         sum(|it| it.saves),

@@ -7,6 +7,7 @@
 mod acls;
 mod cluster;
 mod configs;
+mod dead_letters;
 mod groups;
 mod positions;
 mod quotas;
@@ -75,6 +76,7 @@ pub async fn route(mut http: HttpRequest, resource: Admin<'_>) -> Result<Reply, 
         (Admin::BrokerConfigs, _) => configs::list_of_brokers(http).await,
         (Admin::Groups, _) => cluster::groups(http).await,
         (Admin::ResetOffsets, _) => groups::reset(http).await,
+        (Admin::ResendDeadLetters, _) => dead_letters::resend(http).await,
         (Admin::DeleteGroup, _) => groups::delete(http).await,
         (Admin::AbortTransaction, _) => transactions::abort(http).await,
         (Admin::Users, _) => users::list(http).await,

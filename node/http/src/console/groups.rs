@@ -223,6 +223,20 @@ pub async fn list(survey: &Survey<'_>, filter: &str, topic: &str) -> Result<Valu
     Ok(json!({"groups": groups, "left_out": left_out}))
 }
 
+async fn open_offsets(
+    survey: &Survey<'_>,
+    coordinator: NodeId,
+    id: &str,
+) -> Result<Value, ApiError> {
+    let response = survey
+        .ask(coordinator, queues::open_offsets_request(id))
+        .await?;
+    let group = response!(DescribeShareGroupOffsets, response).groups.pop();
+    Ok(queues::open_offsets_json(&queues::queues_in(
+        &group.unwrap_or_default(),
+    )?))
+}
+
 pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
     // The lookup of a coordinator would create its topic. Without that topic, any broker says whether the id is denied.
     let offsets_topic = survey.client.brokers.leaders(OFFSETS_TOPIC).await;
@@ -270,5 +284,11 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
     let mut object = group.summary(&ends);
     object["members"] = members.collect();
     object["partitions"] = partitions.collect();
+    if group.described.protocol == queues::SHARE {
+        let configs = super::topics::configs(survey, RESOURCE_GROUP, id);
+        let (open, configs) = tokio::join!(open_offsets(survey, coordinator, id), configs);
+        object["open_offsets"] = json!(survey.note("open offsets", open));
+        object["configs"] = json!(survey.note("configs", configs));
+    }
     Ok(object)
 }

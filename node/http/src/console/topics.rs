@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::cluster::{Disk, TopicPartition};
+use seedlog_client::queues::is_share_config;
 use seedlog_client::topics::Isolation::{ReadCommitted, ReadUncommitted};
 use seedlog_client::topics::{
     config_source, configs_in, configs_request, topic_ref, EARLIEST, LATEST,
@@ -72,13 +73,20 @@ pub fn config_json(config: &DescribedConfig) -> Value {
     })
 }
 
-async fn configs(survey: &Survey<'_>, topic: &str) -> Result<Value, ApiError> {
+pub async fn configs(
+    survey: &Survey<'_>,
+    resource_type: i8,
+    name: &str,
+) -> Result<Value, ApiError> {
     let request = Request::DescribeConfigs(DescribeConfigsRequest {
         include_documentation: true,
-        ..configs_request(RESOURCE_TOPIC, topic)
+        ..configs_request(resource_type, name)
     });
-    let configs = configs_in(survey.ask(survey.node(), request).await?, topic)?;
-    Ok(configs.iter().map(config_json).collect())
+    let configs = configs_in(survey.ask(survey.node(), request).await?, name)?;
+    let shown = configs
+        .iter()
+        .filter(|it| resource_type != RESOURCE_GROUP || is_share_config(&it.name));
+    Ok(shown.map(config_json).collect())
 }
 
 pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
@@ -96,7 +104,7 @@ pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
         ends_and_stable,
         survey.disks(Some(vec![sizes])),
         troubles(survey, &all),
-        configs(survey, name),
+        configs(survey, RESOURCE_TOPIC, name),
     );
     let partitions = all.iter().map(|(key, it)| {
         let mut object = partition_json(it, troubles.get(key).copied());

@@ -8,4 +8,4 @@ pub mod v3;
 mod writers;
 
 pub use producer::Producer;
-pub use request::{new_producer, now_ms};
+pub use request::new_producer;

@@ -15,8 +15,8 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 use super::writers::Writers;
-use crate::brokers::{Brokers, CLIENT_ID};
 use crate::memory::Charge;
+use seedlog_handle::brokers::{Brokers, CLIENT_ID};
 
 struct Inner {
     brokers: Rc<Brokers>,

@@ -1,7 +1,6 @@
 //! What the produce routes share: the choice of partitions, and the opt-in to idempotence.
 
 use std::rc::Rc;
-use std::time::UNIX_EPOCH;
 
 use seedlog_client::partitioner::hash_of;
 use seedlog_client::response;
@@ -14,12 +13,12 @@ use serde_json::json;
 
 use super::producer::Producer;
 use crate::body::COPIES;
-use crate::brokers::Leaders;
 use crate::client::with_retries;
 use crate::error::{check, ApiError};
 use crate::http_request::HttpRequest;
 use crate::memory::{Charge, Pool};
 use crate::reply::Reply;
+use seedlog_handle::brokers::Leaders;
 
 pub const RECORDS_MAX: usize = 10_000;
 /// The memory of a record and of a header, beside their bytes. A record's includes its part of the response.
@@ -36,10 +35,6 @@ pub fn refuse_schema(fields: &[Option<IgnoredAny>]) -> Result<(), ApiError> {
         ));
     }
     Ok(())
-}
-
-pub fn now_ms() -> i64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
 }
 
 /// A record, and its partition if the client has named one.
@@ -87,9 +82,7 @@ pub fn own_producer(
 
 /// Fails while the client's quota is in debt. A route checks before its body and after, because that may take long.
 pub fn check_quota(http: &HttpRequest) -> Result<(), ApiError> {
-    http.client
-        .brokers
-        .check_quota(QuotaKind::Produce, &http.client.identity.principal)
+    http.client.check_quota(QuotaKind::Produce)
 }
 
 /// The value of `Idempotency-Key`.

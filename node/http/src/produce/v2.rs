@@ -106,7 +106,7 @@ fn parse(body: &Bytes, options: Options) -> Result<Vec<Draft>, ApiError> {
         return Err(ApiError::invalid("records is empty"));
     }
     let (timestamp, mut drafts) = (
-        request::now_ms(),
+        seedlog_client::clock::now_ms(),
         Vec::with_capacity(parsed.records.0.len()),
     );
     for Object(entry) in parsed.records.0 {

@@ -151,7 +151,7 @@ fn parse(http: &HttpRequest, body: &Bytes, entry: Entry) -> Result<Parsed, ApiEr
         offset: 0,
         timestamp: timestamp
             .map_err(ApiError::invalid)?
-            .unwrap_or_else(request::now_ms),
+            .unwrap_or_else(seedlog_client::clock::now_ms),
         key,
         value,
         headers: entry.headers.unwrap_or_default().decode()?,

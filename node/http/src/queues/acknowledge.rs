@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use seedlog_client::queues::{Outcomes, Worker};
 use seedlog_core::api::{AcknowledgeType, TopicRef};
+use seedlog_net::consumer::{Outcomes, Worker};
 use serde::Deserialize;
 use serde_json::{json, Value};
 use tokio::task::JoinSet;
 
-use super::worker::send_outcomes;
+use super::worker::send_to_leader;
 use crate::client::Client;
 use crate::error::ApiError;
 use crate::http_request::HttpRequest;
@@ -118,7 +118,8 @@ async fn send(
         member_id,
         topic: TopicRef { name, id: topic.id },
     };
-    send_outcomes(client, &worker, index, outcomes)
+    let request = worker.acknowledge(&BTreeMap::from([(index, outcomes)]));
+    send_to_leader(client, &worker, index, request)
         .await
         .map_err(|error| {
             let why = match error.code {

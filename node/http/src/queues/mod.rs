@@ -1,9 +1,9 @@
-//! The broker's own clients of share groups: the routes by which curl can be a worker, and the writer of dead letters.
+//! The routes by which curl can be a worker of a share group.
 //!
 //! Each fetch has a member id of its own, which holds its locks. A receipt names that id, so any broker can take it.
 
 mod acknowledge;
-pub mod dead_letters;
+mod delivery;
 mod receive;
 mod worker;
 

@@ -110,7 +110,7 @@ pub fn login_flag(site: &Site, user: &str) -> String {
 
 pub fn secured_brokers(site: &Site) -> (Broker, Vec<Web>) {
     let listeners =
-        "--listener http://127.0.0.1:0?sasl=PLAIN&console --listener admin://127.0.0.1:0?sasl=PLAIN";
+        "--listener http://127.0.0.1:0?sasl=PLAIN&console&admin --listener admin://127.0.0.1:0?sasl=PLAIN";
     let (mut broker, webs) = brokers(site, 3, &format!("{listeners} {BOOTSTRAP}"));
     let log = site.logged(&["event=starting"]);
     let mut ports = log

@@ -4,6 +4,7 @@ mod access;
 mod admin;
 mod confluent;
 mod consumers;
+mod dead_letters;
 mod forms;
 mod produce;
 mod queues;

@@ -1,19 +1,18 @@
-//! Tests of workers over HTTP, and of dead letters.
+//! Tests of workers over HTTP.
 
 use serde_json::{json, Value};
 
 use super::access::{as_user, secured};
 use super::web::*;
+use crate::operate::run;
 use crate::process::*;
 use crate::security::{Site, PASSWORD};
 
 const RECEIVE: &str = "POST /queues/g/topics/t/receive";
-const COPIES: &str =
-    "errors.deadletterqueue.topic.name=dlq.t errors.deadletterqueue.copy.record.enable=true";
 const ACKNOWLEDGE: &str = "/queues/g/acknowledge";
 
 /// Starts brokers with the jobs 0 to 3 in the topic `t`, and gives the group `g` these configs.
-fn with_jobs(site: &Site, count: usize, configs: &str) -> (Broker, Vec<Web>) {
+pub fn with_jobs(site: &Site, count: usize, configs: &str) -> (Broker, Vec<Web>) {
     let (broker, webs) = brokers(site, count, "");
     let line = format!("group config g share.auto.offset.reset=earliest {configs}");
     client(&broker, &words(line.trim()));
@@ -21,12 +20,12 @@ fn with_jobs(site: &Site, count: usize, configs: &str) -> (Broker, Vec<Web>) {
     (broker, webs)
 }
 
-fn receive(web: &Web, most: usize) -> Value {
+pub fn receive(web: &Web, most: usize) -> Value {
     web.send(&format!("{RECEIVE}?timeout=20000&max_records={most}"), &[])
         .ok()
 }
 
-fn acknowledge(web: &Web, kind: &str, records: &Value) -> Answer {
+pub fn acknowledge(web: &Web, kind: &str, records: &Value) -> Answer {
     web.post(ACKNOWLEDGE, json!({kind: column(records, "receipt")}))
 }
 
@@ -42,8 +41,9 @@ fn any_broker_takes_a_receipt_once() {
         webs[1].post(ACKNOWLEDGE, outcomes).ok(),
         json!({"failed": []})
     );
+    webs[2].post(ACKNOWLEDGE, json!({"accept": [a]})).ok();
     webs[2]
-        .post(ACKNOWLEDGE, json!({"accept": [a]}))
+        .post(ACKNOWLEDGE, json!({"reject": [a]}))
         .fails(40903, "lock has ended");
     let second = receive(&webs[2], 1);
     assert_eq!(
@@ -127,77 +127,93 @@ fn a_worker_needs_read_on_the_group_and_the_topic() {
     acknowledge(&bob, "accept", &held).ok();
 }
 
-/// The value and the headers of the first letters in `dlq.t`.
-fn letters(broker: &Broker, count: usize) -> Vec<Value> {
-    let lines = client(broker, &words(&format!("consume dlq.t -n {count} -o json")));
-    lines
-        .lines()
-        .map(|it| serde_json::from_str(it).expect("JSON"))
-        .collect()
+#[test]
+fn a_receive_takes_no_partition_and_blocks_no_operator() {
+    let site = Site::new("http-queue-operator");
+    let (broker, webs) = with_jobs(&site, 1, "");
+    receive(&webs[0], 1);
+    let described = run(&broker, "group describe g");
+    assert!(described.contains("members=0"), "{described}");
+    run(&broker, "group reset g --to 2 --execute");
+    assert_eq!(column(&receive(&webs[0], 9), "offset"), json!([2, 3]));
+    run(&broker, "group rm g");
+    assert_eq!(run(&broker, "group ls"), "");
+    assert_eq!(column(&receive(&webs[0], 1), "offset"), json!([0]));
 }
 
-#[test]
-fn a_record_that_is_rejected_or_exhausted_becomes_a_dead_letter() {
-    let site = Site::new("http-dead-letters");
-    let configs = &format!("{COPIES} share.delivery.count.limit=1");
-    let (broker, webs) = with_jobs(&site, 3, configs);
-    client(&broker, &words("topic create dlq.t"));
-    for (nth, (kind, why)) in [("reject", "rejected"), ("release", "delivery limit")]
-        .into_iter()
-        .enumerate()
-    {
-        acknowledge(&webs[nth], kind, &receive(&webs[2], 1)).ok();
-        let letter = letters(&broker, nth + 1).remove(nth);
-        let headers = letter["headers"].to_string();
-        assert_eq!(letter["value"], nth.to_string());
-        for part in [
-            why,
-            &format!("[\"__dlq.errors.offset\",\"{nth}\"]"),
-            "[\"__dlq.errors.group\",\"g\"]",
-        ] {
-            assert!(headers.contains(part), "{headers}");
-        }
+/// Receives and accepts so many records. Returns the offset and the delivery count of each.
+fn work(web: &Web, count: usize) -> Vec<(u64, u64)> {
+    let mut all = Vec::new();
+    while all.len() < count {
+        let records = receive(web, 100);
+        acknowledge(web, "accept", &records).ok();
+        let number = |it: &Value, name| it[name].as_u64().expect("a number");
+        let each = records.as_array().into_iter().flatten();
+        all.extend(each.map(|it| (number(it, "offset"), number(it, "delivery_count"))));
     }
-    until(
-        || client(&broker, &words("group describe g")),
-        |it| it.contains("start=2 open=0"),
-    );
+    all.sort_unstable();
+    all
 }
 
 #[test]
-fn a_record_that_is_deleted_before_its_reject_gets_a_letter_without_a_copy() {
-    let site = Site::new("http-dead-letters-deleted");
-    let (broker, webs) = with_jobs(&site, 1, COPIES);
-    client(&broker, &words("topic create dlq.t"));
-    let held = receive(&webs[0], 3);
-    client(&broker, &words("topic trim t --to 2 --execute"));
-    acknowledge(&webs[0], "reject", &held).ok();
+fn records_that_do_not_fit_in_a_response_spend_no_attempt() {
+    let site = Site::new("http-queue-large");
+    let (broker, webs) = with_jobs(&site, 1, "share.delivery.count.limit=1");
+    run(
+        &broker,
+        "topic alter t --config compression.type=zstd --config max.message.bytes=16000000",
+    );
+    // One batch, which expands to 12 MB.
+    let lines = format!("{}\n", "x".repeat(600_000)).repeat(20);
+    client_with(&broker, &words("produce t --batch"), lines.as_bytes());
     assert_eq!(
-        column(&letters(&broker, 3).into(), "value"),
-        json!([null, null, "2"])
+        work(&webs[0], 24),
+        Vec::from_iter((0..24).map(|it| (it, 1)))
     );
 }
 
 #[test]
-fn a_dead_letter_waits_for_a_topic_that_takes_it_and_survives_a_crash() {
-    let site = Site::new("http-dead-letters-wait");
-    let (mut broker, webs) = with_jobs(&site, 1, "errors.deadletterqueue.topic.name=dlq.t");
-    client(
+fn a_record_that_http_cannot_show_stays_for_a_kafka_client() {
+    let site = Site::new("http-queue-too-large");
+    let (broker, webs) = with_jobs(
+        &site,
+        1,
+        "share.delivery.count.limit=1 share.record.lock.duration.ms=2000",
+    );
+    run(
         &broker,
-        &words("topic create dlq.t --config max.message.bytes=10"),
+        "topic alter t --config compression.type=zstd --config max.message.bytes=16000000",
     );
-    acknowledge(&webs[0], "reject", &receive(&webs[0], 1)).ok();
-    site.logged(&["event=dead_letters_wait", "group=g", "topic=dlq.t"]);
-    stop(&mut broker, "-KILL");
-    let (broker, webs) = brokers(&site, 1, "");
-    assert_eq!(column(&receive(&webs[0], 9), "offset"), json!([1, 2, 3]));
-    client(
-        &broker,
-        &words("topic alter dlq.t --config max.message.bytes=1000"),
+    work(&webs[0], 4);
+    client_with(&broker, &words("produce t"), "x".repeat(9 << 20).as_bytes());
+    webs[0]
+        .send(&format!("{RECEIVE}?timeout=20000"), &[])
+        .fails(50002, "it stays in the queue for a Kafka client");
+    assert_eq!(
+        run(&broker, "consume t --queue g -n 1").len(),
+        (9 << 20) + 1
     );
-    assert_eq!(letters(&broker, 1)[0]["value"], Value::Null);
-    until(
-        || client(&broker, &words("group describe g")),
-        |it| it.contains("start=1 open=3"),
-    );
+}
+
+#[test]
+fn a_description_names_the_holders_and_the_delays_of_open_jobs() {
+    let site = Site::new("http-queue-described");
+    let (broker, webs) = with_jobs(&site, 1, "share.retry.backoff.ms=600000");
+    let held = receive(&webs[0], 3);
+    webs[0]
+        .post(ACKNOWLEDGE, json!({"release": [held[2]["receipt"]]}))
+        .ok();
+    let holder = held[0]["receipt"]
+        .as_str()
+        .and_then(|it| it.split(':').next())
+        .expect("a member id");
+    let described = run(&broker, "group describe g");
+    for line in [
+        &format!("job 0-1  topic=t partition=0 deliveries=1 status=locked holder={holder} left=")[..],
+        "job 2  topic=t partition=0 deliveries=1 status=delayed holder=- left=",
+        "config share.retry.backoff.ms=600000\n",
+    ] {
+        assert!(described.contains(line), "{described}");
+    }
+    assert_eq!(column(&receive(&webs[0], 9), "offset"), json!([3]));
 }

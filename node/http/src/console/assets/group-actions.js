@@ -1,13 +1,14 @@
-// The dialogs that reset a group's offsets and delete a group.
+// The dialogs of a group's page.
 
 import { admin, openDialog, preview } from './dialog.js';
 import { h } from './dom.js';
 import { groupTitle } from './groups.js';
 import { MINOR, numbers, table, words } from './table.js';
-import { distance, plural, toPosition, whole } from './text.js';
-import { href, input, notice, row, select } from './widgets.js';
+import { capital, distance, plural, toPosition, total, whole } from './text.js';
+import { empty, href, input, notice, row, select } from './widgets.js';
 
 const RESET = 'consumer-groups:reset';
+const RESEND = 'consumer-groups:resend';
 const TARGETS = { earliest: 'The start', latest: 'The end', to: 'An offset or a time', shift: 'A shift' };
 
 /** Offsets before the log's start are neither skipped nor read again. */
@@ -33,14 +34,7 @@ export function resetOffsets(id, group) {
     topic_name: form.topic || null,
     partition_id: (form.topic && form.partition) || null,
   }));
-  const sum = (rows, count) =>
-    h(
-      'strong',
-      plural(
-        rows.reduce((all, it) => all + count(it), 0),
-        'record',
-      ),
-    );
+  const sum = (rows, count) => h('strong', plural(Number(total(rows.map(count))), 'record'));
   openDialog({
     title: `Reset the offsets of ${groupTitle(id)}`,
     button: 'Reset',
@@ -67,6 +61,28 @@ export function resetOffsets(id, group) {
         .map(({ topic_name, partition_id, after }) => ({ topic_name, partition_id, offset: after }));
       await admin(RESET, { consumer_group_id: id, offsets });
       return `Reset the offsets of ${groupTitle(id)}`;
+    },
+  });
+}
+
+export function resendDeadLetters(id) {
+  const body = { consumer_group_id: id };
+  const [plan, state] = [preview(RESEND, () => body), {}];
+  const columns = [words('Topic', (it) => it.topic_name, { class: 'name' }), numbers('Jobs', (it) => it.records)];
+  openDialog({
+    title: `Resend the dead letters of ${groupTitle(id)}`,
+    button: 'Resend',
+    content: () => [
+      h('p', 'Each letter with a copy goes back to its topic once. Every group reads it again.'),
+      plan.view(({ topics, notes }) => [
+        table(state, columns, topics, (it) => it.topic_name, empty('No letter waits to be resent')),
+        notes.map((it) => notice('plain', capital(it))),
+      ]),
+    ],
+    async run() {
+      plan.rows();
+      const { data } = await admin(RESEND, body);
+      return data.is_complete ? 'Resent the dead letters' : 'Some letters still wait';
     },
   });
 }

@@ -1,14 +1,15 @@
 // The page of one group: its lag, its members with their partitions, and who holds up a rebalance.
 
 import { chart } from './chart.js';
+import { configsCard } from './configs.js';
 import { action } from './dialog.js';
 import { h } from './dom.js';
-import { deleteGroup, resetOffsets } from './group-actions.js';
+import { deleteGroup, resendDeadLetters, resetOffsets } from './group-actions.js';
 import { groupName, groupTitle, lagSeries, stateBadge } from './groups.js';
 import { record, samples } from './history.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
-import { UNKNOWN, capital, plural, ranges, whole } from './text.js';
+import { UNKNOWN, capital, duration, plural, ranges, whole } from './text.js';
 import {
   badge,
   brokerLink,
@@ -116,9 +117,35 @@ function offsetsCard(state, group) {
   );
 }
 
+function openJobsCard(state, { members, open_offsets }) {
+  if (!open_offsets) return null;
+  const client = (id) => members.find((it) => it.id === id)?.client;
+  const columns = [
+    words('Partition', (it) => `${it.topic}/${it.partition}`, {
+      cell: (it) => partitionLink({ topic: it.topic, index: it.partition }),
+    }),
+    numbers('Offsets', (it) => it.first, null, { cell: (it) => [...new Set([it.first, it.last])].join('–') }),
+    numbers('Deliveries', (it) => it.delivery_count),
+    words('State', (it) => capital(it.state)),
+    words('Holder', (it) => it.holder ?? '', {
+      isMinor: true,
+      cell: (it) => it.holder && [h('strong.name', client(it.holder)), h('small.muted.name', it.holder)],
+    }),
+    numbers('Time left', (it) => it.remaining_ms || null, duration, MINOR),
+  ];
+  return card(
+    'Open jobs',
+    muted('the lowest of each queue'),
+    table(state, columns, open_offsets, (it) => `${it.topic}/${it.partition}/${it.first}`, empty('No job is open')),
+  );
+}
+
+const deadLetterTopic = ({ configs }) => configs?.find((it) => it.name === 'errors.deadletterqueue.topic.name')?.value;
+
 export function groupPage(query) {
   const id = query.get('id') ?? '';
   const [cursor, members, offsets] = [{}, { sort: 'Member' }, { sort: 'Partition' }];
+  const [openJobs, configs] = [{}, configsCard()];
   const poll = new Poll('group', {
     query: () => ({ id }),
     received: (it, time) => record(lagSeries(id), time, it.lag),
@@ -129,6 +156,7 @@ export function groupPage(query) {
       ['Members', whole(group.member_count), `${group.protocol} protocol`],
       ['Partitions', whole(group.partitions.length), `in ${plural(group.topics.length, 'topic')}`],
       ['Coordinator', brokerLink(group.coordinator)],
+      ...(deadLetterTopic(group) ? [['Dead letters', topicLink(deadLetterTopic(group))]] : []),
     ),
     rebalanceCard(group),
     h(
@@ -141,6 +169,7 @@ export function groupPage(query) {
     ),
     membersCard(members, group),
     offsetsCard(offsets, group),
+    isShare(group) && [openJobsCard(openJobs, group), configs(group)],
     gaps(group.missing),
   ];
   const view = () => [
@@ -148,6 +177,7 @@ export function groupPage(query) {
       parent: [['Groups', href('groups')]],
       beside: poll.data && stateBadge(poll.data.state),
       tools: poll.data && [
+        Boolean(deadLetterTopic(poll.data)) && action('Resend dead letters', () => resendDeadLetters(id)),
         action('Reset offsets', () => resetOffsets(id, poll.data)),
         action('Delete', () => deleteGroup(id, poll.data)),
       ],

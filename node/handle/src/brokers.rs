@@ -1,4 +1,4 @@
-//! Sends Kafka requests to the cluster's brokers, and knows which broker leads a partition.
+//! Sends the Kafka requests of a broker's own clients to the cluster's brokers, and knows which broker leads a partition.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -13,16 +13,15 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_core::image::QuotaKind;
 use seedlog_core::principal::{Identity, Principal};
-use seedlog_handle::event::Event;
-use seedlog_handle::Handle;
 use seedlog_net::client::Connection;
 use seedlog_net::consumer::metadata_request;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout, Instant};
 
-use super::error::ApiError;
+use crate::event::Event;
+use crate::Handle;
 
-/// The client id of all requests but those of `admin/`. Quotas can name it.
+/// The client id of all requests but those of the HTTP API's admin routes. Quotas can name it.
 pub const CLIENT_ID: &str = "seedlog-http";
 /// The wait for a response, beyond a Fetch's own. It exceeds the time that a request allows its broker.
 const TIMEOUT: Duration = Duration::from_secs(7);
@@ -30,6 +29,10 @@ const TIMEOUT: Duration = Duration::from_secs(7);
 const LEADERS_KEPT: Duration = Duration::from_millis(250);
 /// A cache is swept when it has this many entries.
 const SWEEP_AT: usize = 1_024;
+
+/// The broker has begun to stop.
+#[derive(Clone, Copy, Debug)]
+pub struct Stopping;
 
 /// The leader of each partition of a topic.
 pub struct Leaders {
@@ -79,9 +82,9 @@ impl Brokers {
     }
 
     /// Fails once the broker has begun to stop.
-    pub fn check_running(&self) -> Result<(), ApiError> {
+    pub fn check_running(&self) -> Result<(), Stopping> {
         if self.handle.status.stops.load(Relaxed) {
-            Err(ApiError::unavailable("the broker is shutting down"))
+            Err(Stopping)
         } else {
             Ok(())
         }
@@ -275,19 +278,5 @@ impl Brokers {
     pub fn pause(&self, quota: QuotaKind, principal: &Principal) -> Option<Duration> {
         let until = *self.pauses.borrow().get(&(quota, principal.clone()))?;
         until.checked_duration_since(Instant::now())
-    }
-
-    /// Fails with 429 while this client must pause.
-    pub fn check_quota(&self, quota: QuotaKind, principal: &Principal) -> Result<(), ApiError> {
-        let Some(pause) = self.pause(quota, principal) else {
-            return Ok(());
-        };
-        Err(ApiError {
-            retry_after: Some(pause.as_secs() + 1),
-            ..ApiError::new(
-                429,
-                format!("{} has exceeded its {}", principal.as_str(), quota.key()),
-            )
-        })
     }
 }

@@ -1,0 +1,200 @@
+//! Writes jobs to the partitions that they came from.
+//!
+//! Whoever may write to the dead letter topic can forge a letter, and a resend has its own user's rights. So a job goes
+//! back only if its partition still has the same record, or if that user insists.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::batch::sequence_after;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::{TopicPartition, EARLIEST, LATEST};
+use seedlog_net::proxy::{produce_request, size_bound};
+use seedlog_net::records;
+
+use super::letters::{Fate, Job};
+use super::transport::{call, committed_end, list_offset, read, Destination, Transport};
+use crate::error::ClientError;
+use crate::response;
+
+/// The most bytes of a batch, apart from its first record.
+const BATCH_BYTES: usize = 16 << 10;
+/// One read covers two originals that are at most so many offsets apart.
+const NEARBY: i64 = 100;
+/// The errors by which a partition refuses a batch for its content, and appends nothing.
+const REFUSALS: [ErrorCode; 3] = [
+    ErrorCode::MessageTooLarge,
+    ErrorCode::RecordListTooLarge,
+    ErrorCode::InvalidRecord,
+];
+const UNVERIFIED: &str = "their topic no longer has the same record, so the copy may be forged or outdated; --force sends it";
+
+/// Jobs of one partition, each with its fate once that is known.
+type Jobs = [(Job, Option<Fate>)];
+
+fn undecided(jobs: &mut Jobs) -> impl Iterator<Item = &mut (Job, Option<Fate>)> {
+    jobs.iter_mut().filter(|it| it.1.is_none())
+}
+
+/// Finds the jobs that an earlier resend has written.
+async fn find_written(
+    transport: &mut impl Transport,
+    partition: &TopicPartition,
+    jobs: &mut Jobs,
+) -> Result<(), ClientError> {
+    let doubted = jobs.iter().filter(|it| it.0.is_in_doubt);
+    let Some(since) = doubted.map(|it| it.0.letter_timestamp).min() else {
+        return Ok(());
+    };
+    let end = committed_end(transport, partition).await?;
+    let first = list_offset(transport, partition, since.max(0))
+        .await?
+        .offset;
+    let offsets = if first < 0 { end } else { first }..end;
+    read(transport, partition, offsets, |record| {
+        undecided(jobs)
+            .filter(|it| it.0.is(&record))
+            .for_each(|it| it.1 = Some(Fate::Found));
+    })
+    .await
+}
+
+/// Lets each job wait that is not a true copy of its record.
+async fn verify(
+    transport: &mut impl Transport,
+    partition: &TopicPartition,
+    jobs: &mut Jobs,
+) -> Result<(), ClientError> {
+    let start = list_offset(transport, partition, EARLIEST).await?.offset;
+    let end = list_offset(transport, partition, LATEST).await?.offset;
+    let mut offsets = Vec::from_iter(undecided(jobs).map(|it| it.0.origin.offset));
+    offsets.retain(|it| (start..end).contains(it));
+    offsets.sort_unstable();
+    let mut is_true = vec![false; jobs.len()];
+    for run in Vec::from_iter(offsets.chunk_by(|one, next| next - one <= NEARBY)) {
+        read(
+            transport,
+            partition,
+            run[0]..run[run.len() - 1] + 1,
+            |record| {
+                for ((job, _), is_true) in jobs.iter().zip(&mut is_true) {
+                    *is_true |= job.origin.offset == record.offset && job.is_copy_of(&record);
+                }
+            },
+        )
+        .await?;
+    }
+    for ((_, fate), _) in jobs.iter_mut().zip(is_true).filter(|it| !it.1) {
+        fate.get_or_insert(Fate::Waits(UNVERIFIED.into()));
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+pub struct Sender {
+    /// Whether jobs go back although their record is gone, or differs.
+    pub is_forced: bool,
+    /// Whether jobs only count as written.
+    pub is_preview: bool,
+    producer_id: Option<i64>,
+    sequences: BTreeMap<TopicPartition, i32>,
+    /// The first error of each partition. This resend does not try it again.
+    errors: BTreeMap<TopicPartition, String>,
+}
+
+impl Sender {
+    /// Returns each job with its fate.
+    pub async fn send(
+        &mut self,
+        transport: &mut impl Transport,
+        jobs: Vec<Job>,
+    ) -> Vec<(Job, Fate)> {
+        let mut by_partition = BTreeMap::<_, Vec<_>>::new();
+        for job in jobs {
+            by_partition
+                .entry(job.origin.partition.clone())
+                .or_default()
+                .push((job, None));
+        }
+        let mut all = Vec::new();
+        for (partition, mut jobs) in by_partition {
+            if !self.errors.contains_key(&partition) {
+                if let Err(error) = self.send_to(transport, &partition, &mut jobs).await {
+                    self.errors.insert(partition.clone(), error.to_string());
+                }
+            }
+            let waits = || Fate::Waits(self.errors[&partition].clone());
+            all.extend(
+                jobs.into_iter()
+                    .map(|(job, fate)| (job, fate.unwrap_or_else(waits))),
+            );
+        }
+        all
+    }
+
+    /// Decides the fate of every job, unless it fails.
+    async fn send_to(
+        &mut self,
+        transport: &mut impl Transport,
+        partition: &TopicPartition,
+        jobs: &mut Jobs,
+    ) -> Result<(), ClientError> {
+        find_written(transport, partition, jobs).await?;
+        if !self.is_forced {
+            verify(transport, partition, jobs).await?;
+        }
+        // After a refusal, each job goes alone, so that only the refused ones wait.
+        let mut bytes_max = BATCH_BYTES;
+        loop {
+            let mut bytes = 0;
+            let mut batch = Vec::from_iter(undecided(jobs).enumerate().map_while(|(nth, it)| {
+                bytes += size_bound(&it.0.record);
+                (nth == 0 || bytes <= bytes_max).then_some(it)
+            }));
+            if batch.is_empty() {
+                return Ok(());
+            }
+            let records = Vec::from_iter(batch.iter().map(|it| it.0.record.clone()));
+            let mut decide =
+                |fate: &dyn Fn() -> Fate| batch.iter_mut().for_each(|it| it.1 = Some(fate()));
+            match self.produce(transport, partition, &records).await {
+                Ok(()) => decide(&|| Fate::Written),
+                Err(error) if !REFUSALS.contains(&error.code()) => {
+                    decide(&|| Fate::InDoubt(error.to_string()));
+                    return Err(error);
+                }
+                Err(error) if records.len() == 1 => decide(&|| Fate::Waits(error.to_string())),
+                Err(_) => bytes_max = 0,
+            }
+        }
+    }
+
+    /// Writes one batch as an idempotent producer, so that a retry repeats nothing.
+    async fn produce(
+        &mut self,
+        transport: &mut impl Transport,
+        partition: &TopicPartition,
+        all: &[records::Record],
+    ) -> Result<(), ClientError> {
+        if self.is_preview {
+            return Ok(());
+        }
+        let subject = format!("writing to {partition}");
+        let id = match self.producer_id {
+            Some(id) => id,
+            None => {
+                let request = Request::InitProducerId(Default::default());
+                let response = call(transport, Destination::Any, request, &subject).await?;
+                *self
+                    .producer_id
+                    .insert(response!(InitProducerId, response).producer_id)
+            }
+        };
+        let sequence = self.sequences.entry(partition.clone()).or_default();
+        let batch = records::build(all, Some((id, 0, *sequence)));
+        let request = Request::Produce(produce_request(&partition.topic, partition.index, batch));
+        call(transport, Destination::Leader(partition), request, &subject).await?;
+        *sequence = sequence_after(*sequence, all.len() as i32);
+        Ok(())
+    }
+}
