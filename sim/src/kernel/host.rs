@@ -1,9 +1,10 @@
 //! The interface through which the kernel uses the world around one machine.
 
+use seedlog_core::api::{FetchRequest, FetchResponse};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
 use seedlog_core::disk::{DiskRequest, DiskResult};
-use seedlog_core::ids::{ConnId, PartitionId};
+use seedlog_core::ids::{CallId, ConnId, PartitionId};
 use seedlog_core::time::Now;
 
 use super::machine::{Event, Machine};
@@ -57,6 +58,15 @@ pub trait Host: Sized {
     }
     /// Returns the duration of a CPU job if a fault makes the job slow.
     fn long_job_us(&mut self, _draw: &mut Choices) -> Option<u64> {
+        None
+    }
+
+    /// The request and the response of this turn's fetch in a session, as if both named all its partitions.
+    fn take_whole_fetch(
+        &mut self,
+        _conn: ConnId,
+        _call: CallId,
+    ) -> Option<(FetchRequest, FetchResponse)> {
         None
     }
 

@@ -3,6 +3,8 @@
 //! partitions is removed (`DelayedFetch.scala`). A broker that misses the wake-up responds at `max_wait_ms`, which
 //! clients notice only as slowness.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::parse_header;
@@ -224,9 +226,12 @@ pub fn check(host: &mut impl Host, shard: usize, conn: ConnId, call: CallId, res
         return;
     };
     // In a session, neither the request nor the response names all partitions.
-    if request.session_epoch > 0 {
-        return;
-    }
+    let (request, response) = match host.take_whole_fetch(conn, call) {
+        Some((request, response)) => (request, Cow::Owned(response)),
+        None if request.session_epoch > 0 => return,
+        None => (request, Cow::Borrowed(response)),
+    };
+    let response = &*response;
     if let Some(text) = too_much(&request, response) {
         host.violate("large-fetch", text);
     }
@@ -237,6 +242,9 @@ pub fn check(host: &mut impl Host, shard: usize, conn: ConnId, call: CallId, res
     };
     if since > begun {
         host.count("woken-in-time");
+        if request.session_epoch > 0 {
+            host.count("woken-in-session");
+        }
         if request.min_bytes > 1 {
             host.count("woken-for-enough");
         }

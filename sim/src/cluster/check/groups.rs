@@ -10,6 +10,7 @@ use seedlog_core::group::{self, embedded, partition_of, Change};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
+use super::group_requests::{GroupRequests, Process};
 use super::monitor::Monitor;
 use super::queues::is_share_key;
 use super::versions::Versions;
@@ -37,6 +38,8 @@ pub struct StoredOffset {
 
 #[derive(Clone, Debug, Default)]
 pub struct StoredMember {
+    instance: Option<String>,
+    is_classic: bool,
     topics: Vec<String>,
     pub epoch: i32,
     /// The assigned partitions, each with the member epoch in which it was assigned.
@@ -48,6 +51,8 @@ pub struct StoredMember {
 pub struct Generation {
     pub number: i32,
     pub assignments: BTreeMap<String, Bytes>,
+    /// The member id of each instance id.
+    instances: BTreeMap<String, String>,
     /// Whether the record says that the generation's leader has sent SyncGroup.
     is_synced: bool,
     topics: Vec<String>,
@@ -69,8 +74,7 @@ pub struct StoredGroup {
 pub struct StoredGroups {
     /// The state of each group after each of its batches, by the batch's base offset.
     pub versions: BTreeMap<Arc<str>, Versions<i64, StoredGroup>>,
-    /// The number of OffsetDelete and DeleteGroups requests that may still take effect, by group.
-    pub deletions: BTreeMap<String, u64>,
+    pub requests: GroupRequests,
     /// The highest generation for which a coordinator has reported a rebalance, by group.
     pub rebalances: BTreeMap<String, i32>,
     /// The assignments that group leaders have sent in SyncGroup, by group and generation.
@@ -92,6 +96,11 @@ pub fn group_records(header: &BatchHeader, body: &Bytes) -> Result<Vec<group::Re
 }
 
 impl StoredMember {
+    /// Whether a static member has left, and keeps its place for a successor.
+    pub fn has_left(&self) -> bool {
+        self.epoch == -2
+    }
+
     pub fn holds(&self) -> impl Iterator<Item = (&PartitionId, &i32)> {
         self.assigned.iter().chain(&self.revoking)
     }
@@ -101,6 +110,16 @@ impl StoredGroup {
     pub fn has_members(&self) -> bool {
         let generation = self.generation.as_ref();
         !self.members.is_empty() || generation.is_some_and(|it| !it.assignments.is_empty())
+    }
+
+    /// The id of the member that has this instance id.
+    pub fn holder_of(&self, instance: &str) -> Option<&String> {
+        let mut members = self.members.iter();
+        let member = members.find(|(_, it)| it.instance.as_deref() == Some(instance));
+        member.map(|(id, _)| id).or(self
+            .generation
+            .as_ref()
+            .and_then(|it| it.instances.get(instance)))
     }
 
     fn synced(&self) -> Option<&Generation> {
@@ -155,11 +174,15 @@ impl StoredGroup {
                     let subscriptions = members
                         .clone()
                         .filter_map(|it| embedded::read::<Subscription>(&it.subscription));
+                    let instances = members
+                        .clone()
+                        .filter_map(|it| Some((it.instance_id.clone()?, it.member_id.clone())));
                     let assignments =
                         members.map(|it| (it.member_id.clone(), it.assignment.clone()));
                     Arc::new(Generation {
                         number: it.generation,
                         assignments: assignments.collect(),
+                        instances: instances.collect(),
                         is_synced: it.leader.is_some(),
                         topics: subscriptions.flat_map(|it| it.topics).collect(),
                     })
@@ -174,7 +197,9 @@ impl StoredGroup {
         let members = Arc::make_mut(&mut self.members);
         match change {
             Change::Member(id, Some(it)) => {
-                members.entry(id).or_default().topics = it.topic_names.clone()
+                let member = members.entry(id).or_default();
+                (member.topics, member.instance) = (it.topic_names.clone(), it.instance_id.clone());
+                member.is_classic = it.classic.is_some();
             }
             Change::Member(id, None) => drop(members.remove(&id)),
             Change::Current(id, Some(it)) => {
@@ -254,7 +279,19 @@ impl StoredGroups {
                 }
             }
             for (name, group) in changed {
-                self.check_change(&name, &group, monitor.newest(), findings)?;
+                let process = commits
+                    .leaders
+                    .get(&header.leader_epoch)
+                    .copied()
+                    .unwrap_or_default();
+                self.check_change(&name, &group, process)?;
+                self.check_offsets(
+                    &name,
+                    &group,
+                    (process, header.base_offset),
+                    monitor.newest(),
+                    findings,
+                )?;
                 let versions = self.versions.entry(name).or_default();
                 versions.push(header.base_offset, group);
             }
@@ -285,13 +322,35 @@ impl StoredGroups {
         Ok(())
     }
 
-    fn check_change(
+    /// Checks that a static member of a consumer group loses its place only after it has left, or to a JoinGroup. One of
+    /// the classic protocol does not announce that it leaves.
+    fn check_replaced(
         &self,
         name: &str,
+        before: &StoredGroup,
         group: &StoredGroup,
-        image: &Image,
-        findings: &mut Findings,
+        process: Process,
     ) -> Verdict {
+        for (id, member) in before
+            .members
+            .iter()
+            .filter(|(_, it)| !it.has_left() && !it.is_classic)
+        {
+            let Some(instance) = &member.instance else {
+                continue;
+            };
+            let mut others = group.members.iter().filter(|(other, _)| *other != id);
+            require!(
+                others.all(|(_, it)| it.instance != member.instance) || self.requests.has_rival(process, name, instance, id),
+                "evicted",
+                "the log of group {name} gives the instance id of {id}, which has not left, to another member"
+            );
+        }
+        Ok(())
+    }
+
+    /// Judges the members of a group after a batch that this process has written.
+    fn check_change(&self, name: &str, group: &StoredGroup, process: Process) -> Verdict {
         let mut owned = BTreeSet::new();
         for (id, _) in group.members.values().flat_map(StoredMember::holds) {
             require!(
@@ -305,12 +364,31 @@ impl StoredGroups {
         if before.is_none_or(|it| !it.is_consumer_group) {
             self.check_synced(name, before, group)?;
         }
+        before.map_or(Ok(()), |it| self.check_replaced(name, it, group, process))
+    }
+
+    /// Requires a cause for each offset that a group loses in the batch that a process has written at this offset.
+    fn check_offsets(
+        &mut self,
+        name: &str,
+        group: &StoredGroup,
+        (process, base): (Process, i64),
+        image: &Image,
+        findings: &mut Findings,
+    ) -> Verdict {
+        let before = self.versions.get(name).and_then(Versions::last);
         for (key, value) in before.iter().flat_map(|it| &it.offsets) {
             if group.offsets.contains_key(key) || !image.topics().contains_key(&value.topic_id) {
                 continue;
             }
             let (topic, index) = key;
-            let is_requested = self.deletions.get(name).is_some_and(|it| *it > 0);
+            let is_requested = self.requests.explains_deletion(
+                process,
+                base,
+                name,
+                (topic, *index),
+                group.offsets.is_empty(),
+            );
             require!(
                 is_requested || findings.now_us >= value.expires_us,
                 "commit-lost",

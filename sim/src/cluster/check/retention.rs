@@ -1,43 +1,81 @@
 //! Checks that each move of a log start has a cause, and that expired records and state are deleted.
 
+use std::ops::Range;
+
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::Topic;
 
 use super::commits::Commits;
 use super::monitor::{has_setting, setting};
+use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::workload::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
 
 const WEEK_MS: u64 = 7 * 86_400_000;
-/// An upper bound on the difference between two wall clocks, after any jump.
-const SKEW_MAX_MS: u64 = 46_000_000;
 
 impl World {
+    pub fn note_skews(&mut self) {
+        for node in &self.nodes {
+            let skew_ms = node.clock.wall_ms(self.now_us) - Clock::default().wall_ms(self.now_us);
+            self.skews.ahead_ms = self.skews.ahead_ms.max(skew_ms);
+            self.skews.behind_ms = self.skews.behind_ms.max(-skew_ms);
+        }
+    }
+
     /// Judges a replica's log start, if no replica has had a higher one.
     pub fn check_log_start(&mut self, node: usize, id: PartitionId) -> Verdict {
-        let (Some(commits), Some(topic)) = (
-            self.monitor.commits.get_mut(&id),
-            self.monitor.topics.get(&id.topic),
-        ) else {
+        let Some(commits) = self
+            .monitor
+            .commits
+            .get_mut(&id)
+            .filter(|_| self.monitor.topics.contains_key(&id.topic))
+        else {
             return Ok(());
         };
-        let start = commits.held.get(&node).map_or(0, |it| it.offsets.start);
-        let from = commits
-            .start
-            .max(self.responses.requested_start(topic.name(), id.index));
-        commits.start = commits.start.max(start);
-        if start <= from {
+        let (judged, start) = (
+            commits.start,
+            commits.held.get(&node).map_or(0, |it| it.offsets.start),
+        );
+        if start <= judged {
             return Ok(());
         }
-        let slack_ms = if self.plan.has_right_time() {
-            1
-        } else {
-            SKEW_MAX_MS
-        };
-        let now_us = self.now_us + slack_ms * 1_000;
+        commits.start = start;
+        let from = judged.max(self.requested_start(id));
+        if start > from {
+            self.note_skews();
+            let skew_ms = (self.skews.ahead_ms + self.skews.behind_ms) as u64;
+            let is_due = self.may_be_deleted(id, from..start, 0)? || {
+                let is_early = self.may_be_deleted(id, from..start, skew_ms)?;
+                self.findings.excuses(Excuse::ClockSkew, is_early)
+            };
+            require!(
+                self.history.contradicted.unless(is_due, || Fact::record(id, start - 1)),
+                "retained-too-short",
+                "{id:?} starts at {start} on n{node}, and neither a request nor retention allows that"
+            );
+            self.findings.count("retained");
+        }
+        let known = self.history.log(id);
+        known.requested_start = known.requested_start.max(start);
+        Ok(())
+    }
+
+    /// Whether retention allows the deletion of these offsets, by a clock that is so far ahead.
+    fn may_be_deleted(
+        &mut self,
+        id: PartitionId,
+        Range {
+            start: from,
+            end: start,
+        }: Range<i64>,
+        ahead_ms: u64,
+    ) -> Result<bool, Violation> {
+        let (commits, topic) = (&self.monitor.commits[&id], &self.monitor.topics[&id.topic]);
+        // A broker counts whole milliseconds.
+        let now_us = self.now_us + (ahead_ms + 1) * 1_000;
         let leaves_enough =
             setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start) >= it);
         let is_old = |offset, timestamp| has_expired(topic, commits, offset, timestamp, now_us);
@@ -52,19 +90,7 @@ impl World {
             let mut batches = commits.overlapping(from..start).map(|(header, _)| header);
             batches.all(|it| it.is_control() || is_old(it.base_offset, it.max_timestamp))
         };
-        let is_due =
-            !has_setting(topic, CLEANUP_POLICY, "compact") && (leaves_enough || have_expired);
-        require!(
-            self.history
-                .contradicted
-                .unless(is_due, || Fact::record(id, start - 1)),
-            "retained-too-short",
-            "{id:?} starts at {start} on n{node}, and neither a request nor retention allows that"
-        );
-        self.findings.count("retained");
-        let known = self.history.log(id);
-        known.requested_start = known.requested_start.max(start);
-        Ok(())
+        Ok(!has_setting(topic, CLEANUP_POLICY, "compact") && (leaves_enough || have_expired))
     }
 
     /// Checks that each topic with a `retention.ms` of at most `awaited_ms` is empty, after the clients have stopped.

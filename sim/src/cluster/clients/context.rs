@@ -191,6 +191,11 @@ pub trait Script: Boxed + Send {
         None
     }
 
+    /// Whether the client runs inside the broker that it talks to, with the broker's rights.
+    fn is_broker(&self) -> bool {
+        false
+    }
+
     /// Returns a login request to send instead of the one from `next_request`, now that the connection is known.
     fn login_request(&mut self, _cx: &mut Context) -> Option<Request> {
         None
@@ -278,7 +283,11 @@ pub struct Context<'a> {
 
 impl Context<'_> {
     pub fn any_node(&mut self) -> NodeId {
-        let frozen = self.history.frozen;
+        let mut frozen = self.history.frozen;
+        // A real client does not know which nodes are broken.
+        if frozen != 0 && self.plan.stale_metadata > 0 && self.draw.chance(1, 3) {
+            frozen = 0;
+        }
         let sound = (0..self.plan.holders() as i32).filter(|it| frozen & 1 << it == 0);
         NodeId(self.any_of(sound).unwrap_or(0))
     }

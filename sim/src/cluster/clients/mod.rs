@@ -8,6 +8,7 @@ mod consumer;
 mod context;
 mod creator;
 pub mod errors;
+mod fetch_session;
 mod group_consumer;
 pub mod groups;
 mod http;
@@ -28,6 +29,7 @@ mod tenant;
 mod timeouts;
 mod transactional;
 mod trimmer;
+mod truncating;
 mod unclean;
 mod upgrader;
 
@@ -141,6 +143,10 @@ impl Client {
 
     pub fn peer(&self) -> Option<Peer> {
         self.script.peer()
+    }
+
+    pub fn is_broker(&self) -> bool {
+        self.script.is_broker()
     }
 
     pub fn takes_new_connection(&mut self) -> bool {
@@ -262,7 +268,11 @@ impl Client {
         let topics = topics.filter(|it| !it.is_internal && !cx.plan.is_of_tenants(it.name()));
         for topic in topics.filter(|it| cx.plan.is_private(it.name()) == is_private) {
             cx.allows(topic.error, &[])?;
-            for partition in topic.partitions.iter().filter(|it| it.leader.0 >= 0) {
+            let used = topic
+                .partitions
+                .iter()
+                .filter(|it| cx.plan.is_used(topic.name(), it.index as u32));
+            for partition in used.filter(|it| it.leader.0 >= 0) {
                 let leader = partition.leader;
                 let host = response
                     .brokers

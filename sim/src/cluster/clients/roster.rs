@@ -239,6 +239,12 @@ impl Roster {
                     1,
                 );
             }
+            self.add_if(
+                it.dead_letters,
+                &format!("{group}/writer"),
+                queues::LetterWriter::new(group),
+                0,
+            );
         }
     }
 }
@@ -252,6 +258,14 @@ impl Client {
         roster.add_groups(plan);
         roster.add_features(plan);
         roster.add_queues(plan);
+        let reads_across =
+            plan.unclean * u64::from(plan.consumer_sessions > 0 || plan.workload.queues.is_some());
+        roster.add_if(
+            reads_across,
+            "truncating consumer",
+            truncating::TruncatingConsumer::default(),
+            1,
+        );
         roster.0
     }
 

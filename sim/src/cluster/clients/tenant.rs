@@ -39,6 +39,7 @@ pub struct Tenant {
     /// The steps whose requests go to `node` next.
     steps: VecDeque<Step>,
     node: NodeId,
+    leaders: BTreeMap<PartitionId, NodeId>,
     logins: BTreeMap<NodeId, Sasl>,
     /// The last high watermark of each topic. `fetched` is the topic of the last fetch.
     ends: BTreeMap<&'static str, i64>,
@@ -51,12 +52,6 @@ pub struct Tenant {
     throttle_us: BTreeMap<NodeId, u64>,
     wakes_us: u64,
     served: u64,
-}
-
-fn leader_of(id: PartitionId, cx: &mut Context) -> NodeId {
-    let leader = cx.history.metadata.partitions.get(&id).map(|it| it.leader);
-    let leader = leader.filter(|it| it.0 >= 0 && cx.history.frozen & 1 << it.0 == 0);
-    leader.unwrap_or_else(|| cx.any_node())
 }
 
 /// Refers to a topic by its id or by its name, at random.
@@ -80,12 +75,27 @@ impl Tenant {
         }
     }
 
+    /// With `stale_metadata`, a tenant keeps using a leader until a request fails, or until it happens to look again.
+    fn leader_of(&mut self, id: PartitionId, cx: &mut Context) -> NodeId {
+        if let Some(known) = self
+            .leaders
+            .get(&id)
+            .filter(|_| cx.plan.stale_metadata > 0 && cx.draw.chance(2, 3))
+        {
+            return *known;
+        }
+        let leader = cx.history.metadata.partitions.get(&id).map(|it| it.leader);
+        let leader = leader.filter(|it| it.0 >= 0 && cx.history.frozen & 1 << it.0 == 0);
+        self.leaders.extend(leader.map(|it| (id, it)));
+        leader.unwrap_or_else(|| cx.any_node())
+    }
+
     fn plan_steps(&mut self, cx: &mut Context) {
         let topic = cx.draw.pick(&TOPICS[..3]);
         let group = cx.draw.pick(&GROUPS);
         let count = cx.draw.between(2, 10) as usize;
-        let leader = leader_of(cx.history.metadata.partition(topic, 0), cx);
-        let coordinator = leader_of(cx.offsets_partition_of(group), cx);
+        let leader = self.leader_of(cx.history.metadata.partition(topic, 0), cx);
+        let coordinator = self.leader_of(cx.offsets_partition_of(group), cx);
         let any_api = |cx: &mut Context| cx.any_of(CORE_APIS.iter()).map_or(0, |it| it.key);
         let steps;
         (self.node, steps) = match cx.draw.below(18) {
@@ -94,7 +104,7 @@ impl Tenant {
             4 => (leader, vec![Step::Fetch(topic, true); 2]),
             5 => (leader, vec![Step::FetchInSession(topic); count]),
             6 | 7 if cx.history.tenancy.is_set_up => {
-                let coordinator = leader_of(cx.offsets_partition_of(GROUPS[1]), cx);
+                let coordinator = self.leader_of(cx.offsets_partition_of(GROUPS[1]), cx);
                 (coordinator, vec![Step::Heartbeat; 2])
             }
             8 | 9 => {
@@ -220,6 +230,7 @@ impl Script for Tenant {
 
     fn on_no_response(&mut self, cx: &mut Context) {
         self.steps.clear();
+        self.leaders.clear();
         self.wakes_us = cx.findings.now_us + cx.draw.below(50_000);
     }
 

@@ -20,6 +20,10 @@ pub struct Upgrader {
 /// Returns the lowest level at which the other clients and the faults of this plan can work.
 fn lowest_level(cx: &Context) -> u64 {
     let plan = cx.plan;
+    // Once a group has a backoff, the controller itself must refuse a lower level.
+    if plan.workload.queues.is_some_and(|it| it.backoff_ms > 0) && !cx.history.queues.is_set_up {
+        return 8;
+    }
     // Once a member has joined, the controller itself must refuse a lower level.
     if plan.workload.queues.is_some() && !cx.history.queues.has_joined {
         return 7;

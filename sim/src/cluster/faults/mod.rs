@@ -12,7 +12,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
 use super::scenario::plan::{Fault, Kind, Target, UNTIL_END};
-use super::scenario::workload::CoordinatorKey;
+use super::scenario::workload::{CoordinatorKey, QUEUE_GROUPS};
 use super::world::links::LinkFault;
 use super::world::node::Node;
 use super::world::{Event, World};
@@ -65,6 +65,9 @@ impl World {
             return;
         }
         match fault.target {
+            Target::CoordinatorOf(key) if fault.kind == Kind::ResetQueue => {
+                return self.order_reset(key)
+            }
             Target::Next(_) => return self.awaiting_cue.push(fault),
             Target::Member { group, index } => return self.strike_member(fault, group, index),
             _ => {}
@@ -162,6 +165,14 @@ impl World {
         self.close_connections(client);
     }
 
+    /// Tells the operator of queues to reset one of the group at this position in the coordinators' keys.
+    fn order_reset(&mut self, key: usize) {
+        let key = &self.plan.workload.coordinator_keys()[key];
+        self.findings.count(Kind::ResetQueue.name());
+        let group = QUEUE_GROUPS.into_iter().find(|it| *it == key.name());
+        self.history.queues.ordered_resets.extend(group);
+    }
+
     pub fn not_as_planned(&mut self, fault: Fault, why: &str) {
         let fault = self.plan.fault_text(&fault);
         self.findings.not_as_planned.push(format!("{fault}: {why}"));
@@ -227,7 +238,7 @@ impl World {
             }
             Kind::Oracle => self.after(0, Event::Fork(draw.below(u64::MAX))),
             Kind::LoseQuorum => self.after(0, Event::LoseQuorum(draw.below(u64::MAX))),
-            Kind::ClockJump => node.set_clock(draw.pick(&SKEWS_S), self.options.bug),
+            Kind::ClockJump => self.jump_clock(index, draw.pick(&SKEWS_S)),
             Kind::Stop | Kind::HandOver => {
                 self.request_stop(index, until_us, kind == Kind::HandOver)
             }
@@ -274,6 +285,11 @@ impl World {
             }
             _ => self.inject_link_fault(kind, index as u64, until_us, draw),
         }
+    }
+
+    fn jump_clock(&mut self, index: usize, skew_s: i64) {
+        self.nodes[index].set_clock(skew_s, self.options.bug);
+        self.note_skews();
     }
 
     /// Gives a node that is down an empty directory, as an operator would.

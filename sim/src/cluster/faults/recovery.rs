@@ -21,6 +21,8 @@ use crate::kernel::queue::Queue;
 
 /// The lost nodes come back after this time: one with its old directory, and the others with empty ones.
 const REPLACED_AFTER_US: u64 = 3_000_000;
+/// The fault strikes again after this time if no voter could take the cluster over.
+const RETRY_US: u64 = 300_000;
 
 fn metadata_end(restarted: &Restarted) -> Option<(i32, i64)> {
     restarted
@@ -55,7 +57,8 @@ impl World {
         Some(())
     }
 
-    /// Draws the surviving voters, up to half of all. Each is a broker with an undamaged directory.
+    /// Draws the surviving voters, up to half of all. Each is a broker with an undamaged directory, and most often
+    /// they are those that know least.
     fn draw_survivors(&self, draw: &mut Choices) -> Vec<usize> {
         let voters = self.monitor.voters.newest();
         let damaged_files = &self.damage.damaged_files;
@@ -74,6 +77,9 @@ impl World {
         let brokers = &self.nodes[..self.plan.holders() as usize];
         let mut whole = Vec::from_iter(brokers.iter().filter(is_whole).map(|it| it.index));
         whole.sort_by_cached_key(|_| draw.below(1 << 20));
+        if draw.chance(5, 6) {
+            whole.sort_by_key(|it| self.monitor.applied_by(self.nodes[*it].place(0)));
+        }
         whole.truncate(draw.pick(&[1, 3]).min(voters.count_ones() as usize / 2));
         whole
     }
@@ -91,6 +97,10 @@ impl World {
             let keep = Vec::from_iter(others.map(|it| self.nodes[*it].id));
             self.take_over(first, &restarted, &mut disks[first], &keep)
         });
+        if taken.is_none() && self.now_us + RETRY_US < self.plan.chaos_ms * 1_000 {
+            self.after(RETRY_US, Event::LoseQuorum(value));
+            return Ok(());
+        }
         if taken.is_none() {
             self.findings
                 .not_as_planned
@@ -101,7 +111,13 @@ impl World {
         let verdict = fork
             .run()
             .and_then(|()| self.check_recovery(&survivors, &fork));
+        let applied = survivors
+            .iter()
+            .map(|it| self.monitor.applied_by(self.nodes[*it].place(0)));
+        let is_stale = applied.max() < Some(self.monitor.newest().offset());
         self.findings.count("quorum-recovered");
+        self.findings
+            .count_if("recovered-from-stale-survivor", is_stale);
         self.end_fork(fork, verdict, "a recovery of the quorum")
     }
 

@@ -71,6 +71,8 @@ pub struct Drills {
     /// The time of a drill's last change.
     pub changed_us: u64,
     pub are_over: bool,
+    /// The last arrival of a request that may replace or remove a static member, by group and instance id.
+    pub claimed_us: BTreeMap<(String, String), u64>,
 }
 
 impl Members {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_core::api::{PerTopic, TopicRef};
 use seedlog_core::group::partition_of;
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
@@ -27,6 +28,7 @@ pub struct Partition {
     pub elected_us: u64,
     /// The metadata offset of the last unclean election.
     pub lost_at: Option<i64>,
+    pub unclean_elections: u32,
     /// The time at which each former leader's last epoch ended.
     pub replaced_us: BTreeMap<NodeId, u64>,
 }
@@ -36,6 +38,14 @@ pub struct Metadata {
     pub partitions: BTreeMap<PartitionId, Partition>,
     /// The id of each topic that exists.
     pub topics: BTreeMap<String, Uuid>,
+}
+
+/// Returns the partitions of a request or a response, each with its topic.
+pub fn rows<T: PerTopic>(topics: &[T]) -> impl Iterator<Item = (&TopicRef, &T::Partition)> {
+    topics
+        .iter()
+        .map(T::parts)
+        .flat_map(|(topic, rows)| rows.iter().map(move |it| (topic, it)))
 }
 
 /// Returns the id of a partition whose index comes from a request or a response.

@@ -173,6 +173,8 @@ pub struct History {
     pub is_recovered: bool,
     /// The records that were sent with acks=0 to a sound cluster.
     pub unacknowledged: Vec<Record>,
+    /// The batches that the topic with unclean elections has in the end.
+    pub unclean_log: Vec<BatchHeader>,
     /// The producer ids and epochs whose transactions an operator has tried to abort by hand.
     pub aborted_by_hand: BTreeSet<(i64, i16)>,
     /// The end time of the idle phase, once it has begun.

@@ -31,7 +31,7 @@ excuses! {
     UnknownProducer = "unknown-producer", UnknownProducerMustStartAtZero,
         "A sound leader asks again for a batch whose predecessor is not in its log.";
     PoolFull = "pool-full", UnansweredRequestLeaksMemory,
-        "A sound broker refuses a waiting request, or closes a starved connection, while its memory pool is full.";
+        "A sound broker refuses, delays or shortens a request, or closes a starved connection, while its memory pool is full.";
     DeletionWithElr = "deletion-with-elr", DeleteRecordsBeforeSync,
         "DeleteRecords does not wait for a replica in the ELR, which may lead later with its old log start.";
     UnsyncedGeneration = "unsynced-generation", DeleteOffsetsOfSubscribedTopic,
@@ -42,6 +42,12 @@ excuses! {
         "An unacknowledged write may join a later transaction of its epoch: a held v1 request, or a TxnOffsetCommit that then aborts.";
     LateEnd = "late-end-taken", EndTxnFromAnyConnection,
         "A held v1 EndTxn may end a later transaction of its epoch, if the coordinator has changed meanwhile.";
+    ClockSkew = "clock-skew", TrustProducerTimestamps,
+        "Retention may delete a record early, by as much as the clocks of this run have differed.";
+    ResetUnnoticed = "reset-unnoticed", SaveIgnoresVersion,
+        "A leader learns of an operator's change of a queue when its save is refused, and fails the requests that wait for that save.";
+    LossyLog = "lossy-log", QueueIgnoresUncleanElection,
+        "A partition that has had an unclean election, or that opts out of syncing, is judged only by its clients and at the end.";
 }
 
 impl Findings {

@@ -18,6 +18,8 @@ pub enum Fact {
     GroupOffset(String, PartitionId),
     /// A member of this group was assigned the partition.
     Assignment(String, PartitionId),
+    /// A response has delivered or acknowledged records of this share group.
+    Queue(String, PartitionId),
     /// This node has announced its vote.
     Vote(usize),
 }

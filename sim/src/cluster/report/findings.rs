@@ -21,7 +21,7 @@ pub type Verdict = Result<(), Violation>;
 
 /// Returns a violation of this rule from the calling function, unless the condition holds.
 macro_rules! require {
-    ($holds:expr, $rule:literal, $($text:tt)*) => {
+    ($holds:expr, $rule:expr, $($text:tt)*) => {
         let holds: bool = $holds;
         if !holds {
             return Err(($rule, format!($($text)*)));

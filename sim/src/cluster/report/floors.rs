@@ -67,7 +67,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("retained", 10),
     ("ring-full", 20),
     ("sent-to-follower", 80),
-    ("session-incremental", 100),
+    ("session-incremental", 1_000),
     ("snapshot-sent", 25),
     ("stale-datagram", 600),
     ("steady-look", 40),
@@ -80,15 +80,18 @@ const FLOORS: &[(&str, u64)] = &[
     ("truncated", 50),
     ("voter-added", 50),
     ("voter-removed", 50),
+    ("woken-in-session", 2),
     ("written-through", 1_000),
 ];
 
-/// The rare events. Each must happen once in 200 seeds, and so must each feature and each pair of features.
-const RARE: [&str; 5] = [
+/// The rare events. Each must happen once in 200 seeds.
+const RARE: [&str; 7] = [
     "aborted-by-hand",
+    "consumer-truncated",
     "days-passed",
     "elected-uncleanly",
     "quorum-recovered",
+    "recovered-from-stale-survivor",
     "sound-majority",
 ];
 /// During faults, at most one response in this many may have a retriable error.
@@ -111,6 +114,7 @@ const SECURITY_FLOORS: &[(&str, u64)] = &[
     ("revoked-in-session", 200),
     ("security-changed", 400),
     ("throttled", 150),
+    ("throttled-fetch-judged", 20),
     ("topic-left-out", 80),
 ];
 /// The floors of forty seeds with transactions.
@@ -156,28 +160,40 @@ const HTTP_FLOORS: &[(&str, u64)] = &[
 const QUEUE_FLOORS: &[(&str, u64)] = &[
     ("delay-saves", 8),
     ("lock-closed", 80),
-    ("lock-released", 300),
+    ("lock-released", 200),
     ("lock-timed-out", 10),
     ("next-queue-commit", 8),
     ("next-save", 8),
     ("queue-accepted", 12_000),
     ("queue-at-lock-limit", 300),
+    ("queue-backed-off", 50),
+    ("queue-began-at-end", 40),
+    ("queue-began-by-duration", 10),
+    ("queue-dead-lettered", 100),
     ("queue-deleted", 10),
     ("queue-delivered", 15_000),
     ("queue-exhausted", 150),
     ("queue-fetch-parked", 400),
     ("queue-gap", 400),
-    ("queue-not-holder", 500),
+    ("queue-given-back", 3),
+    ("queue-not-holder", 230),
+    ("queue-of-added-partition", 5),
     ("queue-passed-aborted", 150),
     ("queue-passed-compacted", 2_500),
     ("queue-passed-deleted", 2_500),
     ("queue-passed-marker", 400),
+    ("queue-reconfigured", 10),
     ("queue-redelivered", 600),
-    ("queue-rejected", 250),
+    ("queue-rejected", 200),
     ("queue-renewed", 100),
+    ("queue-repeat-confirmed", 80),
     ("queue-reset", 3),
     ("queue-taken-over", 60),
+    ("reset-queue", 1),
+    ("share-coordinator-judged", 3_000),
 ];
+/// The floors of 160 seeds with queues, for their rare events.
+const RARE_IN_QUEUES: &[(&str, u64)] = &[("lock-extended", 2), ("queue-after-unclean-election", 1)];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 5] = [
     ListTransactionsRequest::API.key,
@@ -199,10 +215,9 @@ fn security_floors() -> Vec<(&'static str, u64)> {
 /// Returns a line for each counter that is below its floor for this number of seeds.
 pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
     let count = |name: &str| counters.get(name).copied().unwrap_or(0);
-    let rare = RARE
-        .into_iter()
-        .chain(FEATURE_COUNTERS)
-        .map(|name| (name, seeds / 200));
+    let rare = RARE.into_iter().map(|name| (name, seeds / 200));
+    // Each pair of features is in a ninth of the seeds.
+    let rare = rare.chain(FEATURE_COUNTERS.map(|name| (name, seeds / 200 * 10)));
     let names = Kind::GENERAL
         .iter()
         .map(|it| it.name())
@@ -219,6 +234,7 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
         with("with-transactions", 120, RARE_IN_TRANSACTIONS),
         with("with-http", 8, HTTP_FLOORS),
         with("with-queues", 40, QUEUE_FLOORS),
+        with("with-queues", 160, RARE_IN_QUEUES),
     ];
     let all = floors.chain(rare).chain(of_features.concat());
     let short = all.filter(|(name, floor)| count(name) < *floor);

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::cluster::report::findings::Findings;
 
 /// The counts that an `expect` line can bound.
-pub const COUNTS: [&str; 39] = [
+pub const COUNTS: [&str; 42] = [
     "acknowledged",
     "read-back",
     "deleted",
@@ -45,6 +45,9 @@ pub const COUNTS: [&str; 39] = [
     "queue-taken-over",
     "queue-reset",
     "lock-timed-out",
+    "queue-dead-lettered",
+    "queue-backed-off",
+    "recovered-from-stale-survivor",
 ];
 
 pub const COMPARISONS: [&str; 3] = [">=", "<=", "="];

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::expect::{unmet, Expectation};
-use super::workload::{TransactionsPlan, Workload};
+use super::workload::{TransactionsPlan, Workload, DEAD_LETTERS, UNCLEAN, WIDE};
 use crate::cluster::history::tenancy::is_tenant_topic;
 use crate::cluster::report::findings::Findings;
 
@@ -136,6 +136,8 @@ named! {
         DelayGrants = "delay-grants",
         /// The saves of queues and their responses, to or from the target, are delayed and repeated.
         DelaySaves = "delay-saves",
+        /// The workers of the target's share group leave, and an operator resets one of its queues.
+        ResetQueue = "reset-queue",
     }
 }
 
@@ -242,7 +244,7 @@ impl Fault {
     /// The features without which the fault would have no effect.
     pub fn needed_features(&self) -> impl Iterator<Item = &'static str> {
         let of_kind = match self.kind {
-            Kind::DelaySaves => Some("queues"),
+            Kind::DelaySaves | Kind::ResetQueue => Some("queues"),
             kind => (!Kind::GENERAL.contains(&kind)).then_some("transactions"),
         };
         let of_cue = match self.target {
@@ -383,6 +385,12 @@ header! {
     flush_messages = 0, 0..=100;
     /// The days that the brokers spend without power at the end. Producers expire after 1 day, and offsets after 7.
     expiry_days = 0, 0..=10;
+    /// If 1, the consumers outside groups use fetch sessions.
+    consumer_sessions = 0, 0..=1;
+    /// If 1, classic leaders assign by their own Metadata responses, tenants keep old leaders, and clients try broken nodes.
+    stale_metadata = 0, 0..=1;
+    /// If above 0, the standard topics include one with so many partitions. Clients use its first and its last two.
+    wide_partitions = 0, 0..=1_100;
 }
 
 impl Plan {
@@ -427,7 +435,8 @@ impl Plan {
         use Kind::{ClockJump, Duplicate, SlowDisk};
         self.operator + self.balancer == 0
             && self.faults.iter().all(|it| {
-                matches!(it.kind, SlowDisk | Duplicate | ClockJump) || it.kind.strikes_copy()
+                matches!(it.kind, SlowDisk | Duplicate | ClockJump | Kind::ResetQueue)
+                    || it.kind.strikes_copy()
             })
     }
 
@@ -495,7 +504,20 @@ impl Plan {
 
     /// Whether this topic is used only by the client that created it, or by the group members.
     pub(crate) fn is_private(&self, topic: &str) -> bool {
-        self.workload.is_standard() && topic.starts_with("topic-")
+        (self.workload.is_standard() && topic.starts_with("topic-")) || topic == DEAD_LETTERS
+    }
+
+    /// Whether clients write to this partition, and read it.
+    pub(crate) fn is_used(&self, topic: &str, index: u32) -> bool {
+        topic != WIDE || index == 0 || u64::from(index) + 2 >= self.wide_partitions
+    }
+
+    /// Returns the topics that the share groups read. The admin keeps deleting and creating the standard topic `y`.
+    pub(crate) fn queue_topics(&self) -> Vec<&str> {
+        let passing = self.workload.is_standard().then_some("y");
+        let unclean = (self.unclean > 0).then_some(UNCLEAN);
+        let lasting = self.workload.topic_names().into_iter();
+        lasting.chain(passing).chain(unclean).collect()
     }
 
     /// Whether only the tenants use this topic.

@@ -21,6 +21,8 @@ pub const FLUSH_MS: u64 = 300;
 /// The topics of the mixed clients: one with retention, and one whose batches the broker may restamp and recompress.
 pub const EXPIRING: &str = "expiring";
 pub const STAMPED: &str = "stamped";
+/// The topic that has `wide_partitions`.
+pub const WIDE: &str = "wide";
 pub const CLEANUP_POLICY: &str = "cleanup.policy";
 pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 /// The special timestamps of ListOffsets.
@@ -55,6 +57,13 @@ pub const SHORT_SESSION_MS: u64 = 1_000;
 /// The share groups. Only the second has `read_committed`.
 pub const QUEUE_GROUPS: [&str; 2] = ["workers", COMMITTED_QUEUE];
 pub const COMMITTED_QUEUE: &str = "committed-workers";
+/// The dead letter topic of both groups.
+pub const DEAD_LETTERS: &str = "dlq.jobs";
+/// The beginnings of the member ids of proxies, and of the writers of dead letters.
+pub const PROXY_PREFIX: &str = "proxy";
+pub const WRITER_PREFIX: &str = "writer";
+/// The duration of `by_duration`.
+pub const START_DURATION_MS: i64 = 1_000;
 
 /// A key of a `with` line, its field, and the lowest and the highest value.
 pub type Setting<'a> = (&'static str, &'a mut u64, u64, u64);
@@ -101,8 +110,18 @@ pub struct QueuesPlan {
     pub deliveries: u64,
     /// If 0, workers accept every record.
     pub misbehaves: u64,
-    /// If 1, an operator resets and deletes queues.
+    /// If 1, an operator resets and deletes queues at random times.
     pub resets: u64,
+    /// If 1, that operator keeps changing the three configs above, and the backoff.
+    pub reconfigures: u64,
+    /// `share.auto.offset.reset`: 0 is `earliest`, 1 `latest`, and 2 `by_duration`.
+    pub starts: u64,
+    /// `share.retry.backoff.ms`. It grows to three times this.
+    pub backoff_ms: u64,
+    /// If 1, the groups have a dead letter topic, and two writers run.
+    pub dead_letters: u64,
+    /// If 1, the last of three or more workers is a proxy, as the HTTP API is.
+    pub proxies: u64,
 }
 
 impl QueuesPlan {
@@ -113,9 +132,14 @@ impl QueuesPlan {
         deliveries: 5,
         misbehaves: 1,
         resets: 0,
+        reconfigures: 0,
+        starts: 0,
+        backoff_ms: 0,
+        dead_letters: 0,
+        proxies: 0,
     };
 
-    pub fn settings(&mut self) -> [Setting<'_>; 6] {
+    pub fn settings(&mut self) -> [Setting<'_>; 11] {
         [
             ("workers", &mut self.workers, 1, 6),
             ("locks", &mut self.locks, 5, 10_000),
@@ -123,6 +147,11 @@ impl QueuesPlan {
             ("deliveries", &mut self.deliveries, 1, 25),
             ("misbehaves", &mut self.misbehaves, 0, 1),
             ("resets", &mut self.resets, 0, 1),
+            ("reconfigures", &mut self.reconfigures, 0, 1),
+            ("starts", &mut self.starts, 0, 2),
+            ("backoff_ms", &mut self.backoff_ms, 0, 2_000),
+            ("dead_letters", &mut self.dead_letters, 0, 1),
+            ("proxies", &mut self.proxies, 0, 1),
         ]
     }
 }
@@ -275,12 +304,6 @@ impl Workload {
         } else {
             self.topics.iter().map(|it| &it.name[..]).collect()
         }
-    }
-
-    /// Returns the topics that the share groups read. The admin keeps deleting and creating the standard topic `y`.
-    pub fn queue_topics(&self) -> Vec<&str> {
-        let passing = self.is_standard().then_some("y");
-        self.topic_names().into_iter().chain(passing).collect()
     }
 
     /// Returns the groups and transactional ids that a fault can name.

@@ -304,6 +304,20 @@ fn seeds_with_every_feature_hold_and_use_each() {
 }
 
 #[test]
+fn each_pair_of_features_meets_in_a_tenth_of_the_seeds() {
+    let plans = Vec::from_iter((0..3_000).map(Plan::of_seed));
+    for (nth, one) in Plan::FEATURES.iter().enumerate() {
+        for other in &Plan::FEATURES[..nth] {
+            let both = plans
+                .iter()
+                .filter(|it| it.has_feature(one) && it.has_feature(other));
+            let count = both.count();
+            assert!(count >= 300, "{one} and {other} meet in {count} seeds");
+        }
+    }
+}
+
+#[test]
 fn a_plan_has_one_hash_traced_or_not() {
     let mut plan = Plan::of_seed(3);
     let traced = run(

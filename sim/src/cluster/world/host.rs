@@ -1,9 +1,10 @@
 //! Implements the kernel's `Host` for one node of a cluster.
 
+use seedlog_core::api::{FetchRequest, FetchResponse};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
 use seedlog_core::disk::{DiskRequest, DiskResult};
-use seedlog_core::ids::{ConnId, PartitionId};
+use seedlog_core::ids::{CallId, ConnId, PartitionId};
 use seedlog_core::time::Now;
 
 use super::node::ShardAddress;
@@ -157,6 +158,14 @@ impl Host for NodeHost<'_> {
         let mut draw = self.world.draws.of("late-read", self.node as u64);
         draw.chance(1, 8)
             .then(|| draw.between(now_us + 1, until_us))
+    }
+
+    fn take_whole_fetch(
+        &mut self,
+        conn: ConnId,
+        call: CallId,
+    ) -> Option<(FetchRequest, FetchResponse)> {
+        self.world.responses.whole_fetches.remove(&(conn, call))
     }
 
     fn handling(&mut self, shard: usize, input: &Input) {

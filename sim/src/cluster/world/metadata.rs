@@ -1,12 +1,17 @@
 //! Copies changes of the committed metadata into the history, for the black-box checks.
 
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::DeadLetterConfig;
 
 use super::World;
 use crate::cluster::history::metadata::Partition;
 
 impl World {
     pub fn note_metadata(&mut self) {
+        if self.plan.workload.queues.is_some() {
+            self.queues.configs.note(self.monitor.newest());
+            self.history.queues.dead_letter_configs = DeadLetterConfig::all(self.monitor.newest());
+        }
         let image = self.monitor.newest();
         let now_us = self.now_us;
         let metadata = &mut self.history.metadata;
@@ -42,7 +47,9 @@ impl World {
             };
             (known.leader, known.leader_epoch) = leader;
             known.replicas = replicas;
-            known.lost_at = state.and_then(|it| it.loss).map(|it| it.offset);
+            let lost_at = state.and_then(|it| it.loss).map(|it| it.offset);
+            known.unclean_elections += u32::from(lost_at > known.lost_at);
+            known.lost_at = lost_at;
         }
     }
 }

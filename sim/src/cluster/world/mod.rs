@@ -39,7 +39,7 @@ use super::report::findings::{readable, Findings, Verdict, Violation};
 use super::report::timeline::Timeline;
 use super::scenario::plan::{Fault, Plan};
 use super::world::links::Links;
-use super::world::node::Node;
+use super::world::node::{Node, Skews};
 use crate::draws::Draws;
 use crate::kernel::queue::Queue;
 use crate::kernel::trace::Trace;
@@ -151,6 +151,7 @@ pub struct World {
     pub monitor: Monitor,
     pub availability: Availability,
     pub responses: Responses,
+    pub skews: Skews,
     pub tables: BTreeMap<PartitionId, Table>,
     pub groups: StoredGroups,
     pub promises: Promises,
@@ -197,6 +198,7 @@ impl World {
             held: BTreeMap::new(),
             availability: Availability::default(),
             responses: Responses::default(),
+            skews: Skews::default(),
             tables: BTreeMap::new(),
             groups: StoredGroups::default(),
             promises: Promises::default(),
@@ -230,11 +232,12 @@ impl World {
         for name in self.plan.feature_counters() {
             self.findings.count(name);
         }
+        let knobs = Knobs {
+            number: self.options.bug,
+            ..Knobs::default()
+        };
+        self.history.queues.knobs = knobs;
         if let Some(http) = self.plan.workload.http {
-            let knobs = Knobs {
-                number: self.options.bug,
-                ..Knobs::default()
-            };
             self.history.proxy = Proxy::new(http.timeout_ms, knobs);
         }
     }
@@ -257,6 +260,8 @@ impl World {
         }
         let began_anew = std::mem::take(&mut self.history.began_anew);
         self.findings.count_excuses(Excuse::BeganAnew, began_anew);
+        self.findings
+            .count_excuses(Excuse::LossyLog, self.monitor.lossy.len() as u64);
         let image = self.monitor.newest();
         self.findings.records = self.history.records(|id| image.partition(id).is_some());
         self.findings.name_topics(&self.monitor.names);

@@ -35,6 +35,13 @@ pub struct ShardAddress {
     pub shard: usize,
 }
 
+/// The most by which any wall clock has been ahead of the true time, and behind it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Skews {
+    pub ahead_ms: i64,
+    pub behind_ms: i64,
+}
+
 /// A machine, with the state that faults and checkers keep about it.
 #[derive(Clone, Debug, Default)]
 pub struct Node {

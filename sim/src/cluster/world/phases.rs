@@ -63,6 +63,8 @@ impl World {
         self.events = 0;
         self.after(LOOK_EVERY_US, Event::Look);
         self.look_at_availability();
+        self.look_at_deletions();
+        self.note_skews();
         self.stops_end()?;
         if self.has_disk_outage()? {
             return Ok(());
@@ -355,6 +357,8 @@ impl World {
         self.history.has_unacknowledged()?;
         self.history.is_copied_once(&self.plan.workload)?;
         self.inside(self.audit())?;
+        let verdict = self.check_queue_after_unclean_election();
+        self.inside(verdict)?;
         self.inside(self.security.check_denials_held(&self.monitor))?;
         self.check_only_copy()
     }
@@ -398,13 +402,18 @@ impl World {
 
     fn of_clients(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
         let image = self.monitor.newest();
-        let is_shared = move |name: &str| {
-            ![OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
+        let is_shared = move |name: &str, index| {
+            self.plan.is_used(name, index)
+                && ![OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
                 && !self.plan.is_private(name)
                 && !self.plan.is_of_tenants(name)
         };
         let all = self.monitor.partitions();
-        all.filter(move |(id, _)| image.topic_of(*id).is_some_and(|it| is_shared(it.name())))
+        all.filter(move |(id, _)| {
+            image
+                .topic_of(*id)
+                .is_some_and(|it| is_shared(it.name(), id.index))
+        })
     }
 
     /// Checks that every partition has acknowledged a write in this phase, unless it needs a broken node for that.

@@ -22,6 +22,18 @@ fn offset_of(shard: &Shard) -> i64 {
 impl World {
     /// Returns the input that announces this new connection to a shard.
     pub fn accept(&mut self, client: usize, conn: ConnId, node: usize) -> Input {
+        if self.clients[client].is_broker() {
+            let origin = Origin {
+                listener: Origin::PROXIED,
+                identity: Identity::BROKER,
+                entropy: Secret::new(&[]),
+                handshake_ms: 0,
+            };
+            return Input::ConnectTo {
+                conn,
+                origin: origin.into(),
+            };
+        }
         if self.plan.security == 0 {
             return Input::Connect { conn };
         }

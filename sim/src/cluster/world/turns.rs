@@ -66,6 +66,9 @@ impl World {
             );
             return Ok(());
         }
+        self.look_at_queues(place);
+        let pools = self.nodes[place.node].shards[place.shard].pools();
+        self.responses.note_pools(place, pools, self.now_us);
         let mut verdict = self.look_at_logs(place);
         if !self.options.clients_only {
             let shard = &self.nodes[place.node].shards[place.shard];
@@ -122,7 +125,8 @@ impl World {
             let id = self.monitor.changed[nth];
             verdict = verdict
                 .and(self.transactions.catch_up(id, &mut self.monitor))
-                .and(self.check_log_start(place.node, id));
+                .and(self.check_log_start(place.node, id))
+                .and(self.read_letters(id));
             if id == METADATA {
                 verdict = verdict.and(self.monitor.check_snapshot(place.node));
             }

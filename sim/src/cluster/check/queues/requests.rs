@@ -3,18 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 
-use super::periods::QueueId;
+use super::periods::{Delivery, QueueId};
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::scenario::workload::QUEUE_GROUPS;
 
 /// One member's acknowledgement of one offset.
 #[derive(Clone, Debug)]
-struct Acknowledgement {
+pub struct Acknowledgement {
     member: String,
-    kind: AcknowledgeType,
+    pub kind: AcknowledgeType,
+    /// It releases a record that no worker has got, so the attempt does not count.
+    pub is_undelivered: bool,
     call: (ConnId, CallId),
+    since_us: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -68,28 +72,69 @@ pub fn acknowledgements_in(request: &Request) -> Vec<(PartitionId, i64, Acknowle
     all
 }
 
+/// Returns the outcome of each partition's acknowledgements.
+pub fn outcomes_in(response: &Response) -> Vec<(PartitionId, ErrorCode)> {
+    let mut all = Vec::new();
+    match response {
+        Response::ShareFetch(it) => it.topics.iter().for_each(|topic| {
+            all.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|it| (partition_id(topic.topic_id, it.index), it.acknowledge_error)),
+            );
+        }),
+        Response::ShareAcknowledge(it) => it.topics.iter().for_each(|topic| {
+            all.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|it| (partition_id(topic.topic_id, it.index), it.error)),
+            );
+        }),
+        _ => {}
+    }
+    all
+}
+
 impl Requests {
-    /// The acknowledgements of this offset that may have taken effect since `since_us`, each with its member.
-    pub(super) fn effective(
+    fn of(&self, queue: QueueId, offset: i64) -> impl Iterator<Item = &Acknowledgement> {
+        self.acknowledgements
+            .get(&(queue, offset))
+            .into_iter()
+            .flatten()
+    }
+
+    /// The acknowledgements of this offset that may have applied to this delivery.
+    pub(super) fn effective<'a>(
+        &'a self,
+        queue: QueueId,
+        offset: i64,
+        delivery: &'a Delivery,
+    ) -> impl Iterator<Item = &'a Acknowledgement> {
+        self.of(queue, offset).filter(|it| {
+            let is_answered = self
+                .answered_us
+                .get(&it.call)
+                .is_some_and(|at| *at < delivery.since_us);
+            !is_answered && it.member == delivery.member
+        })
+    }
+
+    /// When the first such acknowledgement of a member has arrived.
+    pub(super) fn first_us(
         &self,
         queue: QueueId,
         offset: i64,
-        since_us: u64,
-    ) -> impl Iterator<Item = (&str, AcknowledgeType)> {
-        let all = self
-            .acknowledgements
-            .get(&(queue, offset))
-            .into_iter()
-            .flatten();
-        let recent = all.filter(move |it| {
-            self.answered_us
-                .get(&it.call)
-                .is_none_or(|at| *at >= since_us)
-        });
-        recent.map(|it| (&it.member[..], it.kind))
+        member: &str,
+        kind: AcknowledgeType,
+    ) -> u64 {
+        let mut all = self.of(queue, offset);
+        all.find(|it| it.member == member && it.kind == kind)
+            .map_or(0, |it| it.since_us)
     }
 
-    pub fn note_request(&mut self, call: (ConnId, CallId), request: &Request) {
+    pub fn note_request(&mut self, call: (ConnId, CallId), request: &Request, now_us: u64) {
         match request {
             Request::DeleteGroups(it) => self.deletions.extend(it.groups.iter().cloned()),
             Request::DeleteShareGroupOffsets(it) => self.deletions.extend([it.group_id.clone()]),
@@ -115,6 +160,8 @@ impl Requests {
             }
             _ => {}
         }
+        let gives_back =
+            matches!(request, Request::ShareAcknowledge(it) if it.undelivered_delay_ms >= 0);
         for (id, offset, kind) in acknowledgements_in(request) {
             let all = self
                 .acknowledgements
@@ -123,7 +170,9 @@ impl Requests {
             all.push(Acknowledgement {
                 member: member.into(),
                 kind,
+                is_undelivered: gives_back && kind == AcknowledgeType::Release,
                 call,
+                since_us: now_us,
             });
         }
     }

@@ -2,49 +2,21 @@
 
 use std::ops::Range;
 
-use seedlog_core::api::AcknowledgeType::{Release, Renew};
+use seedlog_core::api::AcknowledgeType::{Reject, Release, Renew};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{ConnId, PartitionId};
 use seedlog_net::records;
 
-use super::periods::{Delivery, Period, QueueId};
-use super::requests::{acknowledgements_in, sender_of};
+use super::periods::{Delivery, QueueId};
+use super::requests::{acknowledgements_in, outcomes_in, sender_of};
 use crate::cluster::check::contents::Source;
 use crate::cluster::check::responses::arrivals::Arrival;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict};
-use crate::cluster::scenario::workload::{QueuesPlan, COMMITTED_QUEUE};
+use crate::cluster::scenario::workload::{COMMITTED_QUEUE, UNCLEAN, WRITER_PREFIX};
 use crate::cluster::world::World;
-
-/// The time for which a record must have been available, for an empty fetch to prove that nothing has woken it.
-const WAKES_WITHIN_US: u64 = 500_000;
-
-/// Returns the outcome of each partition's acknowledgements.
-fn outcomes_in(response: &Response) -> Vec<(PartitionId, ErrorCode)> {
-    let mut all = Vec::new();
-    match response {
-        Response::ShareFetch(it) => it.topics.iter().for_each(|topic| {
-            all.extend(
-                topic
-                    .partitions
-                    .iter()
-                    .map(|it| (partition_id(topic.topic_id, it.index), it.acknowledge_error)),
-            );
-        }),
-        Response::ShareAcknowledge(it) => it.topics.iter().for_each(|topic| {
-            all.extend(
-                topic
-                    .partitions
-                    .iter()
-                    .map(|it| (partition_id(topic.topic_id, it.index), it.error)),
-            );
-        }),
-        _ => {}
-    }
-    all
-}
 
 impl World {
     /// Judges the response to a ShareFetch or a ShareAcknowledge.
@@ -54,23 +26,18 @@ impl World {
         conn: ConnId,
         response: &Response,
     ) -> Verdict {
-        let Some(((group, member), plan)) =
-            sender_of(&arrival.request).zip(self.plan.workload.queues)
-        else {
+        let Some((group, member)) = sender_of(&arrival.request) else {
             return Ok(());
         };
-        let outcomes = outcomes_in(response);
-        for (id, offset, kind) in acknowledgements_in(&arrival.request) {
-            match outcomes.iter().find(|it| it.0 == id).map(|it| it.1) {
-                Some(ErrorCode::None) if kind == Release => self.findings.count("queue-released"),
-                Some(ErrorCode::None) if kind == Renew => self.findings.count("queue-renewed"),
-                Some(ErrorCode::None) => {
-                    self.check_confirmed((group, id), offset, arrival.since_us)?
-                }
-                error => self.findings.count_if(
-                    "queue-not-holder",
-                    error == Some(ErrorCode::InvalidRecordState),
-                ),
+        let all = acknowledgements_in(&arrival.request);
+        for (id, error) in outcomes_in(response) {
+            let own = Vec::from_iter(
+                all.iter()
+                    .filter(|it| it.0 == id)
+                    .map(|(_, offset, kind)| (*offset, *kind)),
+            );
+            if !own.is_empty() && !self.monitor.lossy.contains(&id) {
+                self.check_outcome((group, id), member, &own, error, arrival)?;
             }
         }
         let (Request::ShareFetch(request), Response::ShareFetch(response)) =
@@ -78,76 +45,192 @@ impl World {
         else {
             return Ok(());
         };
+        let delivery = Delivery {
+            member: member.into(),
+            conn,
+            node: arrival.place.node,
+            leader_epoch: -1,
+            applied: arrival.broker_offset,
+            since_us: arrival.since_us,
+            left_us: self.now_us,
+            locked_us: self.now_us,
+        };
         let mut delivered = 0;
-        for (topic, it) in response
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
-        {
-            let queue = (group, partition_id(topic.topic_id, it.index));
-            for acquired in &it.acquired {
-                let offsets = acquired.first_offset..acquired.last_offset + 1;
-                self.check_records(queue, offsets.clone(), it, arrival)?;
-                for offset in offsets {
-                    let delivery = Delivery {
-                        member: member.into(),
-                        conn,
-                        node: arrival.place.node,
-                        leader_epoch: -1,
-                        since_us: arrival.since_us,
-                    };
-                    self.check_delivery(queue, offset, acquired.delivery_count, delivery, &plan)?;
-                    delivered += 1;
-                }
+        for topic in &response.topics {
+            for it in &topic.partitions {
+                let queue = (group, partition_id(topic.topic_id, it.index));
+                self.check_acquired(queue, it, &delivery, arrival)?;
+                delivered += it
+                    .acquired
+                    .iter()
+                    .map(|it| it.last_offset + 1 - it.first_offset)
+                    .sum::<i64>();
             }
         }
         require!(
-            request.acquire_mode == 0 || delivered <= request.max_records,
+            request.acquire_mode == 0 || delivered <= request.max_records.into(),
             "queue-content",
             "{delivered} records exceed the limit of {}",
             request.max_records
         );
-        if delivered == 0 && response.error == ErrorCode::None {
-            self.check_empty_fetch(arrival, group, request, &plan)?;
+        if delivered == 0 && response.error == ErrorCode::None && !request.takes_dead_letters {
+            self.check_empty_fetch(arrival, group, request)?;
         }
         Ok(())
     }
 
-    /// The period in which a request has taken effect; `None` if an operator has replaced the queue meanwhile.
-    fn period_since(&mut self, queue: QueueId, since_us: u64) -> Option<&mut Period> {
-        Some(self.queues.queues.entry(queue).or_default()).filter(|it| it.since_us < since_us)
+    /// Judges the outcome of a member's acknowledgements for one queue.
+    fn check_outcome(
+        &mut self,
+        queue: QueueId,
+        member: &str,
+        all: &[(i64, AcknowledgeType)],
+        error: ErrorCode,
+        arrival: &Arrival,
+    ) -> Verdict {
+        let (group, id) = queue;
+        let period = self.queues.queues.entry(queue).or_default();
+        if error == ErrorCode::InvalidRecordState {
+            self.findings.count("queue-not-holder");
+            let is_confirmed = |(offset, kind): &(i64, AcknowledgeType)| {
+                let since_us = period.confirmed_us.get(&(*offset, member.into(), *kind));
+                since_us.is_some_and(|it| self.history.metadata.has_led(id, arrival.node(), *it))
+            };
+            require!(
+                !all.iter().all(is_confirmed),
+                "queue-repeat",
+                "{member} of group {group} repeats a confirmed acknowledgement of offset {} of {id:?}, and is refused",
+                all[0].0
+            );
+        }
+        for &(offset, kind) in all.iter().filter(|_| error == ErrorCode::None) {
+            let period = self.queues.queues.entry(queue).or_default();
+            if kind != Renew && period.is_adopted_before(arrival.since_us) {
+                let earlier = period
+                    .confirmed_us
+                    .insert((offset, member.into(), kind), arrival.since_us);
+                self.findings
+                    .count_if("queue-repeat-confirmed", earlier.is_some());
+            }
+            match kind {
+                Release => self.findings.count("queue-released"),
+                Renew => {
+                    self.findings.count("queue-renewed");
+                    let deliveries = period.offsets.get_mut(&offset).map(|it| &mut it.deliveries);
+                    let last = deliveries.and_then(|it| it.values_mut().next_back());
+                    if let Some(it) =
+                        last.filter(|it| it.member == member && it.node == arrival.place.node)
+                    {
+                        it.locked_us = it.locked_us.max(arrival.since_us);
+                    }
+                }
+                _ => self.check_confirmed(queue, offset, member, kind)?,
+            }
+        }
+        Ok(())
     }
 
-    fn check_confirmed(&mut self, queue: QueueId, offset: i64, since_us: u64) -> Verdict {
+    fn check_confirmed(
+        &mut self,
+        queue: QueueId,
+        offset: i64,
+        member: &str,
+        kind: AcknowledgeType,
+    ) -> Verdict {
         let (group, id) = queue;
-        let Some(period) = self.period_since(queue, since_us) else {
+        let period = self.queues.queues.entry(queue).or_default();
+        // The acknowledgement may have applied before an operator has replaced the queue.
+        if self.queues.requests.first_us(queue, offset, member, kind) <= period.since_us {
             return Ok(());
-        };
-        let is_stored = period.values.last().is_some_and(|it| it.is_done(offset));
+        }
+        let value = period.values.last();
         require!(
-            is_stored,
+            value.is_some_and(|it| it.is_done(offset) || (kind == Reject && it.dead_letters.contains(&offset))),
             "queue-durable",
-            "offset {offset} of {id:?} is confirmed, and {group} has not committed that it is done"
+            "offset {offset} of {id:?} is confirmed, and group {group} has not committed that it is done"
         );
-        let was_confirmed = std::mem::replace(
-            &mut period.offsets.entry(offset).or_default().is_confirmed,
-            true,
-        );
+        let known = period.offsets.entry(offset).or_default();
+        let is_writer = member.starts_with(WRITER_PREFIX);
         require!(
-            !was_confirmed,
+            is_writer
+                || *known.finished_by.get_or_insert((member.into(), kind)) == (member.into(), kind),
             "queue-again",
-            "offset {offset} of {id:?} is confirmed to {group} a second time"
+            "offset {offset} of {id:?} is confirmed to group {group} a second time"
         );
         Ok(())
     }
 
-    fn check_records(
+    /// Judges the records of one partition in a response.
+    fn check_acquired(
         &mut self,
-        (group, id): QueueId,
-        offsets: Range<i64>,
+        queue: QueueId,
         fetched: &SharePartitionFetched,
+        delivery: &Delivery,
         arrival: &Arrival,
     ) -> Verdict {
+        let (group, id) = queue;
+        for acquired in &fetched.acquired {
+            let offsets = acquired.first_offset..acquired.last_offset + 1;
+            if delivery.member.starts_with(WRITER_PREFIX) {
+                self.check_letters_acquired(queue, offsets, arrival)?;
+                continue;
+            }
+            let batches = records::batches(fetched.records.concat().into())
+                .map_err(|it| ("garbled", it.0.to_string()))?;
+            if self.monitor.name_of(id) == UNCLEAN {
+                let headers = batches
+                    .iter()
+                    .map(|(it, _)| it)
+                    .filter(|it| offsets.contains(&it.base_offset));
+                self.queues
+                    .delivered_in_epoch
+                    .extend(headers.map(|it| (group, it.base_offset, it.leader_epoch)));
+            }
+            if self.monitor.lossy.contains(&id) {
+                continue;
+            }
+            self.check_visible(queue, offsets.clone())?;
+            let source = Source::Fetch {
+                place: arrival.place,
+                since_us: arrival.since_us,
+            };
+            self.check_contents(id, offsets.clone(), &batches, source)?;
+            for offset in offsets {
+                let verdict =
+                    self.check_delivery(queue, offset, acquired.delivery_count, delivery.clone());
+                verdict.inspect_err(|_| {
+                    self.history.contradicted.0 = Some(Fact::Queue(group.into(), id))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the writer of dead letters gets only records that are given up for good.
+    fn check_letters_acquired(
+        &mut self,
+        queue: QueueId,
+        mut offsets: Range<i64>,
+        arrival: &Arrival,
+    ) -> Verdict {
+        let (group, id) = queue;
+        let period = self.queues.queues.entry(queue).or_default();
+        let is_judged = (period.since_us == 0 || period.is_adopted_before(arrival.since_us))
+            && !self.monitor.lossy.contains(&id)
+            && !self
+                .history
+                .metadata
+                .may_be_deposed(id, arrival.node(), arrival.since_us);
+        let value = period.values.last().filter(|_| is_judged);
+        require!(
+            value.is_none_or(|value| offsets.all(|it| value.dead_letters.contains(&it) || value.is_done(it))),
+            "queue-durable",
+            "the writer gets a record of {id:?} that group {group} has not committed as a dead letter"
+        );
+        Ok(())
+    }
+
+    fn check_visible(&self, (group, id): (&str, PartitionId), offsets: Range<i64>) -> Verdict {
         let (commits, fold) = (&self.monitor.commits[&id], self.transactions.fold(id));
         let is_visible = |offset| {
             group != COMMITTED_QUEUE
@@ -155,30 +238,13 @@ impl World {
                     it.outcome_of(offset) == Some(true) && offset < it.stable_at(it.end)
                 })
         };
+        let mut headers = commits.overlapping(offsets.clone()).map(|(it, _)| it);
         require!(
-            offsets.end <= commits.end && commits.overlapping(offsets.clone()).all(|(it, _)| !it.is_control() && is_visible(it.base_offset)),
+            offsets.end <= commits.end && headers.all(|it| !it.is_control() && is_visible(it.base_offset)),
             "queue-content",
-            "{group} gets the offsets {offsets:?} of {id:?}, which hold a marker or a record that it must not see"
+            "group {group} gets the offsets {offsets:?} of {id:?}, which hold a marker or a record that it must not see"
         );
-        let batches = records::batches(fetched.records.concat().into())
-            .map_err(|it| ("garbled", it.0.to_string()))?;
-        self.check_contents(
-            id,
-            offsets,
-            &batches,
-            Source::Fetch {
-                place: arrival.place,
-                since_us: arrival.since_us,
-            },
-        )
-    }
-
-    /// Adds a rise of delivery counts to those that a broker has shown. Returns whether it has handed out so many records.
-    fn is_handed_out(&mut self, index: usize, rise: u64) -> bool {
-        let node = &self.nodes[index];
-        let counted = self.queues.counted.entry((index, node.life)).or_default();
-        *counted += rise;
-        *counted <= node.shards.iter().map(|it| it.queues().delivered).sum()
+        Ok(())
     }
 
     fn check_delivery(
@@ -187,177 +253,135 @@ impl World {
         offset: i64,
         count: i16,
         mut delivery: Delivery,
-        plan: &QueuesPlan,
     ) -> Verdict {
-        let ((group, id), node) = (queue, delivery.node);
-        let Some(period) = self.period_since(queue, delivery.since_us) else {
-            return Ok(());
-        };
+        let (group, id) = queue;
+        let period = self.queues.queues.entry(queue).or_default();
         // No value after the one that finishes an offset has it open, so this also forbids a delivery after a confirmation.
-        let saved = period
+        let mut values = period
             .values
             .since(delivery.since_us)
             .iter()
-            .find(|it| it.1.open.get(&offset) == Some(&count));
-        let Some((_, saved)) = saved else {
+            .rev()
+            .map(|(_, it)| it);
+        let saved = values
+            .find(|it| it.open.get(&offset) == Some(&count) && !it.dead_letters.contains(&offset));
+        // A fetch that is older than the period may have got its records before or after the operator's change.
+        let is_older = delivery.since_us <= period.since_us;
+        let Some(saved) = saved else {
             let is_done = period.values.last().is_some_and(|it| it.is_done(offset));
-            let text = format!("{group} gets offset {offset} of {id:?} with count {count}, and has not committed that during the fetch");
-            self.history.contradicted.0 = Some(Fact::record(id, offset));
-            let rule = if is_done {
-                "queue-again"
-            } else {
-                "queue-durable"
-            };
-            return Err((rule, text));
+            require!(
+                is_older,
+                if is_done { "queue-again" } else { "queue-durable" },
+                "{group} gets offset {offset} of {id:?} with count {count}, and has not committed that during the fetch"
+            );
+            return Ok(());
         };
-        delivery.leader_epoch = saved.leader_epoch;
+        let leaders = &self.monitor.commits[&id].leaders;
+        let own = period
+            .values
+            .since(delivery.since_us)
+            .iter()
+            .map(|(_, it)| it);
+        let mut own = own.filter(|it| {
+            leaders
+                .get(&it.leader_epoch)
+                .is_some_and(|it| it.0 == delivery.node)
+        });
+        delivery.leader_epoch = own
+            .find(|it| it.open.get(&offset) == Some(&count))
+            .unwrap_or(saved)
+            .leader_epoch;
+        if is_older {
+            let known = period.offsets.entry(offset).or_default();
+            known.attempts = known.attempts.max(count);
+            delivery.leader_epoch = -1;
+            known.deliveries.entry(count).or_insert(delivery);
+            return Ok(());
+        }
+        self.check_attempt(queue, offset, count, delivery)
+    }
+
+    /// Records a delivery, and compares it with the one before.
+    fn check_attempt(
+        &mut self,
+        queue: QueueId,
+        offset: i64,
+        count: i16,
+        delivery: Delivery,
+    ) -> Verdict {
+        let (group, id) = queue;
+        let period = self.queues.queues.entry(queue).or_default();
         let known = period.offsets.entry(offset).or_default();
         let earlier = known
             .deliveries
-            .range(..count)
+            .range(..=count)
             .next_back()
-            .filter(|it| it.1.leader_epoch == delivery.leader_epoch);
-        let earlier = earlier.map(|(count, it)| (*count, it.clone()));
-        require!(
-            known.deliveries.insert(count, delivery).is_none(),
-            "queue-count",
-            "{group} gets offset {offset} of {id:?} with count {count} twice"
-        );
-        let rise = (count - known.explained).max(0);
-        known.explained += rise;
-        require!(self.is_handed_out(node, rise as u64), "queue-count", "{group} gets offset {offset} of {id:?} with count {count}, and it was not handed out so often");
+            .map(|(count, it)| (*count, it.clone()));
+        known.attempts = known.attempts.max(count);
+        known.deliveries.insert(count, delivery.clone());
         self.findings.count_if("queue-delivered", count == 1);
         self.findings.count_if("queue-redelivered", count > 1);
-        let Some((earlier_count, earlier)) = earlier else {
+        let Some((earlier_count, earlier)) = earlier.filter(|(_, it)| it.leader_epoch >= 0) else {
             return Ok(());
         };
+        if earlier_count == count {
+            let mut acknowledgements = self.queues.requests.effective(queue, offset, &earlier);
+            require!(
+                acknowledgements.any(|it| it.is_undelivered),
+                "queue-count",
+                "{group} gets offset {offset} of {id:?} with count {count} twice"
+            );
+            self.findings.count("queue-given-back");
+        } else if earlier.leader_epoch == delivery.leader_epoch {
+            self.check_redelivery(queue, offset, earlier_count, &earlier)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that a leader may now deliver an offset again, whose attempt with this count it has delivered `earlier`.
+    fn check_redelivery(
+        &mut self,
+        queue: QueueId,
+        offset: i64,
+        count: i16,
+        earlier: &Delivery,
+    ) -> Verdict {
+        let (group, id) = queue;
         require!(
-            (earlier_count as u64) < plan.deliveries,
+            (count as u64)
+                < *self
+                    .queues
+                    .configs
+                    .range(group, earlier.applied, |it| it.deliveries)
+                    .end(),
             "queue-content",
             "{group} gets offset {offset} of {id:?} again after its last attempt"
         );
-        let cause = self.why_lock_ended(queue, offset, &earlier, plan);
         let text = || {
             format!(
                 "{group} gets offset {offset} of {id:?} again while {} holds it",
                 earlier.member
             )
         };
+        let cause = self.why_lock_ended(queue, offset, earlier);
         self.findings
             .count(cause.ok_or_else(|| ("queue-lock", text()))?);
+        self.findings.count_if(
+            "lock-extended",
+            cause == Some("lock-timed-out") && earlier.locked_us > earlier.left_us,
+        );
+        let delay_ms = *self
+            .queues
+            .configs
+            .range(group, earlier.applied, |it| it.delay_ms(count))
+            .start();
+        let clock = &self.nodes[earlier.node].clock;
+        require!(
+            clock.mono(earlier.left_us).plus_millis(delay_ms) <= clock.mono(self.now_us),
+            "queue-backoff",
+            "{group} gets offset {offset} of {id:?} again within {delay_ms} ms of attempt {count}"
+        );
+        self.findings.count_if("queue-backed-off", delay_ms > 0);
         Ok(())
-    }
-
-    /// Returns the counter of a cause that may have ended this delivery's lock by now.
-    fn why_lock_ended(
-        &self,
-        queue: QueueId,
-        offset: i64,
-        delivery: &Delivery,
-        plan: &QueuesPlan,
-    ) -> Option<&'static str> {
-        let (requests, node) = (&self.queues.requests, &self.nodes[delivery.node]);
-        let has_session = node.links.contains_key(&delivery.conn)
-            && self.connections.contains_key(&delivery.conn)
-            && requests.sessions.get(&delivery.conn) == Some(&delivery.member)
-            && !requests
-                .closed
-                .contains(&(queue.0, delivery.member.clone()));
-        if requests
-            .effective(queue, offset, delivery.since_us)
-            .any(|it| it == (&delivery.member[..], Release))
-        {
-            Some("lock-released")
-        } else if !has_session {
-            Some("lock-closed")
-        } else {
-            let ends_at = node.clock.mono(delivery.since_us).plus_millis(plan.lock_ms);
-            (ends_at <= node.clock.mono(self.now_us)).then_some("lock-timed-out")
-        }
-    }
-
-    /// Checks that a fetch in a sound cluster has not stayed parked beside a record that it could take.
-    fn check_empty_fetch(
-        &mut self,
-        arrival: &Arrival,
-        group: &'static str,
-        request: &ShareFetchRequest,
-        plan: &QueuesPlan,
-    ) -> Verdict {
-        let since_us = self.now_us.saturating_sub(WAKES_WITHIN_US);
-        let is_due = self.history.is_sound_since(arrival.since_us)
-            && self.availability.all_have_served(arrival.since_us);
-        // A fetch may have waited for memory instead.
-        if !is_due || arrival.since_us > since_us || self.plan.small_pools > 0 {
-            return Ok(());
-        }
-        for id in request
-            .topics
-            .iter()
-            .map(|it| partition_id(it.topic_id, it.partitions[0].index))
-        {
-            let values = self.queues.queues.get(&(group, id)).map(|it| &it.values);
-            let value = values
-                .filter(|it| it.since(since_us).is_empty())
-                .and_then(|it| it.last());
-            let offsets = self
-                .monitor
-                .commits
-                .get(&id)
-                .and_then(|it| it.offsets.get(&arrival.place.node)?.before(since_us));
-            let Some((value, offsets)) = value
-                .zip(offsets)
-                .filter(|(it, offsets)| !it.is_reset && offsets.leads.is_some())
-            else {
-                continue;
-            };
-            let visible = if group == COMMITTED_QUEUE {
-                offsets.stable
-            } else {
-                offsets.watermark
-            };
-            self.findings.count("queue-fetch-parked");
-            require!(
-                value.end >= visible
-                    || value.open.len() as u64 >= plan.locks
-                    || !self.history.metadata.leads(id, arrival.node()),
-                "queue-stuck",
-                "a fetch of {group} stays parked, and {id:?} has had offset {} for it",
-                value.end
-            );
-        }
-        Ok(())
-    }
-
-    /// Returns a retriable error that a queue of a sound cluster must not cause. A leader learns of an operator's change
-    /// only when its save is refused.
-    pub fn needless_queue_error(
-        &self,
-        arrival: &Arrival,
-        response: &Response,
-    ) -> Option<ErrorCode> {
-        let (group, _) = sender_of(&arrival.request)?;
-        let mut errors = outcomes_in(response);
-        if let Response::ShareFetch(it) = response {
-            errors.extend(it.topics.iter().flat_map(|topic| {
-                topic
-                    .partitions
-                    .iter()
-                    .map(|it| (partition_id(topic.topic_id, it.index), it.error))
-            }));
-        }
-        let is_due = |id: PartitionId| {
-            self.availability.all_have_served(arrival.since_us)
-                && self.history.metadata.leads(id, arrival.node())
-                && self
-                    .queues
-                    .queues
-                    .get(&(group, id))
-                    .is_none_or(|it| it.since_us == 0)
-        };
-        let needless = errors.into_iter().find(|(id, error)| {
-            ![ErrorCode::None, ErrorCode::InvalidRecordState].contains(error) && is_due(*id)
-        });
-        needless.map(|it| it.1)
     }
 }

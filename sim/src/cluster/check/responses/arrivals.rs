@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
 use seedlog_core::metadata::Image;
+use seedlog_core::pools::Pools;
 
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::world::node::ShardAddress;
@@ -23,20 +24,43 @@ pub struct Arrival {
     pub held: u64,
 }
 
+/// A DeleteRecords up to the high watermark that may still take effect.
+#[derive(Clone, Debug)]
+pub struct ToEnd {
+    pub(super) id: PartitionId,
+    pub(super) place: ShardAddress,
+    pub(super) since_us: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Deletions {
+    /// The highest log start that a request may have caused, by topic name and partition index.
+    pub(super) starts: BTreeMap<(String, u32), i64>,
+    pub(super) to_end: BTreeMap<(ConnId, CallId), ToEnd>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Responses {
     pub open: BTreeMap<(ConnId, CallId), Arrival>,
-    /// The highest offset that a DeleteRecords has requested, by topic name and partition index.
-    pub deletions: BTreeMap<(String, u32), i64>,
+    pub deletions: Deletions,
     pub sessions: BTreeMap<(ShardAddress, i32), FetchSession>,
+    /// This turn's fetches in sessions, as if each request and each response named all partitions.
+    pub whole_fetches: BTreeMap<(ConnId, CallId), (FetchRequest, FetchResponse)>,
+    /// The last time at which a shard had a pool that was nearly full.
+    short_of_memory_us: BTreeMap<ShardAddress, u64>,
 }
 
-/// Returns the partitions of a request or a response, each with its topic.
-pub fn rows<T: PerTopic>(topics: &[T]) -> impl Iterator<Item = (&TopicRef, &T::Partition)> {
-    topics
-        .iter()
-        .map(T::parts)
-        .flat_map(|(topic, rows)| rows.iter().map(move |it| (topic, it)))
+impl Responses {
+    pub fn note_pools(&mut self, place: ShardAddress, pools: &Pools, now_us: u64) {
+        if pools.requests.is_nearly_full() || pools.fetches.is_nearly_full() {
+            self.short_of_memory_us.insert(place, now_us);
+        }
+    }
+
+    /// Whether the shard of a request has had a pool that was nearly full, since the request arrived.
+    pub fn was_short_of_memory(&self, arrival: &Arrival) -> bool {
+        self.short_of_memory_us.get(&arrival.place) >= Some(&arrival.since_us)
+    }
 }
 
 pub fn resolve(image: &Image, topic: &TopicRef, index: i32) -> Option<PartitionId> {
@@ -53,13 +77,6 @@ impl Arrival {
     }
 }
 
-impl Responses {
-    pub fn requested_start(&self, topic: &str, index: u32) -> i64 {
-        let key = (topic.into(), index);
-        self.deletions.get(&key).copied().unwrap_or(0)
-    }
-}
-
 /// The partitions of a fetch session, in the order in which they must be served.
 pub type FetchSession = Vec<SessionRow>;
 
@@ -73,11 +90,15 @@ pub struct SessionRow {
 
 impl SessionRow {
     pub fn is(&self, topic: &TopicRef, index: i32) -> bool {
-        self.requested.index == index
-            && if self.topic.id.is_zero() {
-                self.topic.name == topic.name
-            } else {
-                self.topic.id == topic.id
-            }
+        self.requested.index == index && is_same_topic(&self.topic, topic)
+    }
+}
+
+/// Whether `other` names the topic that a request has named by its id, or else by its name.
+pub fn is_same_topic(requested: &TopicRef, other: &TopicRef) -> bool {
+    if requested.id.is_zero() {
+        requested.name == other.name
+    } else {
+        requested.id == other.id
     }
 }

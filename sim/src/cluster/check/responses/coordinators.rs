@@ -6,7 +6,7 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 use super::arrivals::Arrival;
 use super::{groups, transactions};
 use crate::cluster::check::versions::Versions;
-use crate::cluster::clients::errors::{first_error, is_retriable};
+use crate::cluster::clients::errors::first_error;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::timeline::calls::exchange;
@@ -25,18 +25,33 @@ fn fits_since<T: Default>(
 
 impl World {
     pub(super) fn check_coordinator(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
+        let Response::DescribeShareGroupOffsets(all) = response else {
+            return self.check_state(arrival, groups::group_of(&arrival.request), response);
+        };
+        // The writer of dead letters asks for several groups at once.
+        all.groups.iter().try_for_each(|group| {
+            let mut one = all.clone();
+            one.groups = vec![group.clone()];
+            self.check_state(
+                arrival,
+                Some(&group.group_id),
+                &Response::DescribeShareGroupOffsets(one),
+            )
+        })
+    }
+
+    /// Judges a response about this group, or else about the request's transactional id.
+    fn check_state(
+        &mut self,
+        arrival: &Arrival,
+        group: Option<&str>,
+        response: &Response,
+    ) -> Verdict {
         let request = &arrival.request;
         let error = first_error(response);
-        if let Some(group) =
-            groups::deletes_offsets_of(request).filter(|_| !is_retriable(request.api().key, error))
-        {
-            *self.groups.deletions.entry(group.into()).or_default() -= 1;
-        }
         let metadata = &self.history.metadata;
         let then = self.monitor.images.get(&arrival.broker_offset);
-        let (name, home) = match (groups::group_of(request), transactions::id_of(request)) {
-            // `check/queues/` judges what these requests store.
-            _ if groups::share_group_of(request).is_some() => return Ok(()),
+        let (name, home) = match (group, transactions::id_of(request)) {
             (Some(group), _) => (group, metadata.offsets_partition_of(group)),
             (_, Some(id)) => (id, metadata.coordinator_of(id)),
             _ => return Ok(()),
@@ -45,10 +60,21 @@ impl World {
             return Ok(());
         };
         let fits = |from| {
-            if groups::group_of(request).is_some() {
-                let images = [then, self.monitor.newest()];
+            let images = [then, self.monitor.newest()];
+            if groups::share_group_of(request).is_some() {
+                fits_since(self.queues.groups.get(name), from, &|it| {
+                    it.fits(request, response, error, images)
+                })
+            } else if groups::group_of(request).is_some() {
+                let process = (arrival.place.node, arrival.place.life);
+                let has_rival = |instance: &str, member: &str| {
+                    self.groups
+                        .requests
+                        .has_rival(process, name, instance, member)
+                };
                 fits_since(self.groups.versions.get(name), from, &|it| {
                     groups::fits(it, request, response, error, images)
+                        && groups::fits_instance(it, request, error, &has_rival)
                 })
             } else {
                 fits_since(self.transactions.ledgers.versions.get(name), from, &|it| {
@@ -57,6 +83,10 @@ impl World {
             }
         };
         self.findings.count("coordinator-judged");
+        self.findings.count_if(
+            "share-coordinator-judged",
+            groups::share_group_of(request).is_some(),
+        );
         if fits(commits.end_before(arrival.since_us)) {
             return Ok(());
         }

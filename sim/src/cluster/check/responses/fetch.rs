@@ -2,12 +2,15 @@
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{CallId, ConnId};
 use seedlog_net::records;
 
-use super::arrivals::{rows, Arrival, FetchSession, SessionRow};
+use super::arrivals::{Arrival, FetchSession, SessionRow};
 use super::served::Served;
 use crate::cluster::check::contents::Source;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::history::metadata::rows;
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 use crate::cluster::world::World;
 
@@ -34,10 +37,47 @@ fn is_empty_result(row: &PartitionFetched) -> bool {
         && row.diverging.is_none()
 }
 
+/// A partition of a fetch, with its result in this response or else in the last one that has named it.
+struct Row {
+    topic: TopicRef,
+    requested: PartitionFetch,
+    result: PartitionFetched,
+    served: Option<Served>,
+}
+
+/// Returns the request and the response that a fetch would have without its session.
+fn whole_fetch(request: &FetchRequest, all: &[Row]) -> (FetchRequest, FetchResponse) {
+    let requested = all
+        .iter()
+        .map(|it| TopicFetch::new(it.topic.clone(), vec![it.requested]));
+    let results = all.iter().map(|it| {
+        let id = it.served.map_or(it.topic.id, |it| it.id.topic);
+        TopicFetched::new(
+            TopicRef {
+                id,
+                ..it.topic.clone()
+            },
+            vec![it.result.clone()],
+        )
+    });
+    let request = FetchRequest {
+        topics: requested.collect(),
+        ..request.clone()
+    };
+    (
+        request,
+        FetchResponse {
+            topics: results.collect(),
+            ..FetchResponse::default()
+        },
+    )
+}
+
 impl World {
     pub(super) fn check_fetch(
         &mut self,
         arrival: &Arrival,
+        call: (ConnId, CallId),
         request: &FetchRequest,
         response: &FetchResponse,
     ) -> Verdict {
@@ -46,60 +86,150 @@ impl World {
             1.. => sessions.remove(&(arrival.place, request.session_id)),
             _ => Some(FetchSession::new()),
         };
-        // A throttled response is empty.
-        let Some(mut session) =
-            session.filter(|_| response.error == ErrorCode::None && response.throttle_time_ms == 0)
-        else {
+        let Some(mut session) = session.filter(|_| response.error == ErrorCode::None) else {
             return Ok(());
         };
+        self.findings
+            .count_if("throttled-fetch-judged", response.throttle_time_ms > 0);
         update(&mut session, request);
-        let is_empty = rows(&response.topics).all(|(_, it)| is_empty_result(it));
-        let mut results = rows(&response.topics).peekable();
-        let mut waiting = Vec::new();
-        let mut served_last = Vec::new();
-        for mut row in session {
+        let mut all = self.match_results(arrival, session, response)?;
+        for Row {
+            requested,
+            result,
+            served,
+            ..
+        } in &all
+        {
+            served.map_or(Ok(()), |it| {
+                self.check_fetched(arrival, it, requested, result)
+            })?;
+        }
+        self.check_empty_results(arrival, request, &all)?;
+        if request.session_epoch > 0 {
+            self.responses
+                .whole_fetches
+                .insert(call, whole_fetch(request, &all));
+        }
+        if response.session_id != 0 {
+            // The partitions that have had records go last.
+            all.sort_by_key(|it| it.result.bytes() > 0);
+            let session = all.into_iter().map(|it| SessionRow {
+                topic: it.topic,
+                requested: it.requested,
+                last_response: (it.result.error == ErrorCode::None).then(|| PartitionFetched {
+                    records: Vec::new(),
+                    ..it.result
+                }),
+            });
+            self.responses
+                .sessions
+                .insert((arrival.place, response.session_id), session.collect());
+        }
+        Ok(())
+    }
+
+    /// Finds the result of each partition of a session. One that the response omits has not changed, so its last result
+    /// must still be true.
+    fn match_results(
+        &mut self,
+        arrival: &Arrival,
+        session: FetchSession,
+        response: &FetchResponse,
+    ) -> Result<Vec<Row>, Violation> {
+        let (mut results, mut all) = (rows(&response.topics).peekable(), Vec::new());
+        // The check of rights, and of topic ids, puts its refusals last.
+        let is_refusal = |it: &PartitionFetched| {
+            [
+                ErrorCode::TopicAuthorizationFailed,
+                ErrorCode::UnknownTopicId,
+            ]
+            .contains(&it.error)
+        };
+        let refusals = Vec::from_iter(rows(&response.topics).filter(|(_, it)| is_refusal(it)));
+        for row in session {
+            while results.next_if(|(_, it)| is_refusal(it)).is_some() {}
+            let is_own = |(topic, it): &(&TopicRef, &PartitionFetched)| row.is(topic, it.index);
             let new = results
-                .next_if(|(topic, it)| row.is(topic, it.index))
+                .next_if(is_own)
+                .or(refusals.iter().copied().find(is_own))
                 .map(|(_, it)| it);
             self.findings.count_if("session-incremental", new.is_none());
-            // An omitted partition has not changed, so the last response for it must still be true.
             let Some(result) = new.or(row.last_response.as_ref()).cloned() else {
-                let name = &row.topic.name;
-                let index = row.requested.index;
-                let text = format!("{name}/{index} is missing or out of turn");
+                let text = format!(
+                    "{}/{} is missing or out of turn",
+                    row.topic.name, row.requested.index
+                );
                 return Err(("session", text));
             };
-            if let Some(served) = self.served(arrival, &row.topic, row.requested.index) {
-                self.check_fetched(arrival, served, &row.requested, &result)?;
-                let id = served.id;
-                let offset = row.requested.fetch_offset;
-                require!(
-                    !is_empty || offset >= *served.ends(request.isolation).start(),
-                    "empty-fetch",
-                    "{id:?} returns nothing for the committed offset {offset}"
-                );
-            }
-            let has_records = result.bytes() > 0;
-            row.last_response = (result.error == ErrorCode::None).then(|| PartitionFetched {
-                records: Vec::new(),
-                ..result
+            all.push(Row {
+                served: self.served(arrival, &row.topic, row.requested.index),
+                topic: row.topic,
+                requested: row.requested,
+                result,
             });
-            if has_records {
-                served_last.push(row)
-            } else {
-                waiting.push(row)
-            }
         }
         require!(
-            results.next().is_none(),
+            results.all(|(_, it)| is_refusal(it)),
             "session",
             "a partition is not asked for, or is out of turn"
         );
-        if response.session_id != 0 {
-            waiting.append(&mut served_last);
-            self.responses
-                .sessions
-                .insert((arrival.place, response.session_id), waiting);
+        Ok(all)
+    }
+
+    /// Checks that each partition with committed records returns some, unless the limits of the fetch leave no room.
+    fn check_empty_results(
+        &mut self,
+        arrival: &Arrival,
+        request: &FetchRequest,
+        all: &[Row],
+    ) -> Verdict {
+        let next_bytes = |row: &Row| {
+            let commits = &self.monitor.commits[&row.served?.id];
+            let offset = row.requested.fetch_offset.clamp(0, commits.end);
+            // Compaction may have removed any batch, so that the next is a later one.
+            let end = if self.monitor.compacts(row.served?.id) {
+                commits.end
+            } else {
+                offset + 1
+            };
+            Some(
+                commits
+                    .overlapping(offset..end)
+                    .map(|(it, _)| it.size as i64)
+                    .max()
+                    .unwrap_or(0),
+            )
+        };
+        // A shard may read a partition's limit or its first batch, although the response cannot have it.
+        let most = |row: &Row| {
+            next_bytes(row)
+                .unwrap_or(0)
+                .max(row.requested.max_bytes.into())
+        };
+        let most: i64 = all.iter().map(most).sum();
+        let is_empty = all.iter().all(|it| is_empty_result(&it.result));
+        let pool = self.nodes[arrival.place.node].shards[arrival.place.shard]
+            .pools()
+            .fetches;
+        for row in all.iter().filter(|it| is_empty_result(&it.result)) {
+            let offset = row.requested.fetch_offset;
+            let Some(served) = row
+                .served
+                .filter(|it| offset < *it.ends(request.isolation).start())
+            else {
+                continue;
+            };
+            let has_room = most <= request.max_bytes.into()
+                && next_bytes(row) <= Some(row.requested.max_bytes.into());
+            // A fetch gets a third of the spare pool, which is above a sixteenth unless the pool is nearly full.
+            let is_pool_small =
+                pool.max() < 48 * most as u64 || self.responses.was_short_of_memory(arrival);
+            require!(
+                !is_empty && (!has_room || self.findings.excuses(Excuse::PoolFull, is_pool_small)),
+                "empty-fetch",
+                "{:?} returns nothing for the committed offset {offset}",
+                served.id
+            );
         }
         Ok(())
     }

@@ -212,20 +212,58 @@ fn fits_heartbeat(
     member.epoch == response.member_epoch && is_assigned
 }
 
-fn fits_refusal(group: &StoredGroup, request: &Request, error: ErrorCode) -> bool {
-    let member = match request {
-        Request::ConsumerGroupHeartbeat(it) if it.instance_id.is_none() => {
-            Some((&it.member_id, it.member_epoch))
+/// Returns the member id, the epoch and the instance id that a member's request names.
+fn sender_of(request: &Request) -> Option<(&String, i32, Option<&String>)> {
+    Some(match request {
+        Request::ConsumerGroupHeartbeat(it) => {
+            (&it.member_id, it.member_epoch, it.instance_id.as_ref())
         }
-        Request::OffsetCommit(it) if it.group_instance_id.is_none() => {
-            Some((&it.member_id, it.epoch))
-        }
-        Request::TxnOffsetCommit(it) => Some((&it.member_id, it.epoch)),
-        Request::Heartbeat(it) if it.group_instance_id.is_none() => {
-            Some((&it.member_id, it.generation_id))
-        }
-        _ => None,
+        Request::OffsetCommit(it) => (&it.member_id, it.epoch, it.group_instance_id.as_ref()),
+        Request::TxnOffsetCommit(it) => (&it.member_id, it.epoch, None),
+        Request::Heartbeat(it) => (
+            &it.member_id,
+            it.generation_id,
+            it.group_instance_id.as_ref(),
+        ),
+        Request::SyncGroup(it) => (
+            &it.member_id,
+            it.generation_id,
+            it.group_instance_id.as_ref(),
+        ),
+        _ => return None,
+    })
+}
+
+/// Whether a coordinator in this state may tell a static member that another has its instance id. `has_rival` says
+/// whether a JoinGroup, which the log may not show yet, can have taken an instance id from a member.
+pub fn fits_instance(
+    group: &StoredGroup,
+    request: &Request,
+    error: ErrorCode,
+    has_rival: &dyn Fn(&str, &str) -> bool,
+) -> bool {
+    let Some((member, _, Some(instance))) = sender_of(request) else {
+        return true;
     };
+    let holder = group.holder_of(instance).filter(|it| *it != member);
+    match error {
+        ErrorCode::FencedInstanceId => {
+            holder.is_some() || (!group.is_consumer_group && has_rival(instance, member))
+        }
+        ErrorCode::UnreleasedInstanceId => {
+            holder.is_some_and(|it| group.members.get(it).is_none_or(|it| !it.has_left()))
+        }
+        _ => true,
+    }
+}
+
+fn fits_refusal(group: &StoredGroup, request: &Request, error: ErrorCode) -> bool {
+    let is_holder =
+        |id, instance: Option<&String>| instance.is_none_or(|it| group.holder_of(it) == Some(id));
+    let sender = sender_of(request).filter(|(id, _, instance)| is_holder(*id, *instance));
+    let member = sender
+        .filter(|_| !matches!(request, Request::SyncGroup(_)))
+        .map(|(id, epoch, _)| (id, epoch));
     let epochs = member.and_then(|(id, epoch)| Some((group.members.get(id)?.epoch, epoch)));
     match error {
         ErrorCode::UnknownMemberId => epochs.is_none(),

@@ -5,6 +5,7 @@
 
 pub mod arrivals;
 mod coordinators;
+mod deletions;
 mod fetch;
 mod groups;
 mod offsets;
@@ -20,10 +21,12 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
-use self::arrivals::{resolve, rows, Arrival};
+use self::arrivals::{resolve, Arrival};
 use self::served::Served;
+use crate::cluster::check::group_requests::claim_in;
+use crate::cluster::clients::errors::{first_error, is_retriable};
+use crate::cluster::history::metadata::rows;
 use crate::cluster::report::findings::{require, Verdict};
-use crate::cluster::scenario::workload::FAR_OFFSET;
 use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
 
@@ -36,16 +39,7 @@ impl World {
         held: u64,
     ) {
         if let Request::DeleteRecords(it) = request {
-            for (topic, row) in rows(&it.topics) {
-                let key = (topic.name.clone(), row.index as u32);
-                let highest = self.responses.deletions.entry(key).or_default();
-                let offset = match row.offset {
-                    -1 => i64::MAX,
-                    FAR_OFFSET.. => 0,
-                    offset => offset,
-                };
-                *highest = offset.max(*highest);
-            }
+            self.note_deletion(place, key, it);
         }
         if let Request::SyncGroup(it) = request {
             for sent in &it.assignments {
@@ -54,11 +48,14 @@ impl World {
                 proposed.insert(sent.assignment.clone());
             }
         }
-        if let Some(group) = groups::deletes_offsets_of(request) {
-            *self.groups.deletions.entry(group.into()).or_default() += 1;
+        if let Some((group, instance, _)) = claim_in(request) {
+            let claims = &mut self.history.drills.claimed_us;
+            claims.insert((group.clone(), instance.clone()), self.now_us);
         }
-
-        self.queues.requests.note_request(key, request);
+        self.groups
+            .requests
+            .note_request(key, (place.node, place.life), request);
+        self.queues.requests.note_request(key, request, self.now_us);
         let shard = &self.nodes[place.node].shards[place.shard];
         let arrival = Arrival {
             request: request.clone(),
@@ -72,6 +69,7 @@ impl World {
     }
 
     pub fn check_responses(&mut self, place: ShardAddress, out: &Effects) -> Verdict {
+        self.responses.whole_fetches.clear();
         let released = out
             .replies
             .iter()
@@ -85,6 +83,14 @@ impl World {
             self.queues
                 .requests
                 .note_response((*conn, *call), response, self.now_us);
+            if let Response::DeleteRecords(it) = response {
+                self.note_deleted((*conn, *call), it);
+            }
+            if groups::deletes_offsets_of(&arrival.request).is_some()
+                && !is_retriable(arrival.request.api().key, first_error(response))
+            {
+                self.groups.requests.note_outcome((*conn, *call));
+            }
             self.check_retriable(&arrival, response, released)?;
             if self.options.clients_only {
                 continue;
@@ -102,7 +108,7 @@ impl World {
             );
             let node = place.node;
             let verdict = self
-                .check_response(&arrival, response)
+                .check_response(&arrival, (*conn, *call), response)
                 .and_then(|()| self.check_queues(&arrival, *conn, response));
             verdict.map_err(|(rule, text)| {
                 (rule, format!("{text}, in n{node}'s response to {api}"))
@@ -131,11 +137,16 @@ impl World {
         Ok(())
     }
 
-    fn check_response(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
+    fn check_response(
+        &mut self,
+        arrival: &Arrival,
+        call: (ConnId, CallId),
+        response: &Response,
+    ) -> Verdict {
         self.check_known(arrival, response)?;
         match (&arrival.request, response) {
             (Request::Fetch(request), Response::Fetch(response)) => {
-                self.check_fetch(arrival, request, response)
+                self.check_fetch(arrival, call, request, response)
             }
             (Request::Produce(request), Response::Produce(response)) => self.check_rows(
                 arrival,

@@ -8,9 +8,10 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::pools::Pool;
 
-use super::arrivals::{resolve, rows, Arrival};
+use super::arrivals::{is_same_topic, resolve, Arrival};
 use super::{groups, transactions};
 use crate::cluster::clients::errors::is_retriable;
+use crate::cluster::history::metadata::rows;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::world::node::ShardAddress;
@@ -77,6 +78,12 @@ impl World {
         response: &Response,
         first: ErrorCode,
     ) -> Option<ErrorCode> {
+        if matches!(
+            arrival.request,
+            Request::ShareFetch(_) | Request::ShareAcknowledge(_)
+        ) {
+            return self.needless_queue_error(arrival, response);
+        }
         let key = arrival.request.api().key;
         let of_row = |topic, index, epoch: i32, error| {
             let id = resolve(self.monitor.newest(), topic, index)?;
@@ -88,15 +95,27 @@ impl World {
             (Request::Produce(request), Response::Produce(response)) => {
                 self.needless_produce_error(arrival, request, response)
             }
-            (Request::Fetch(request), Response::Fetch(response)) if request.session_epoch <= 0 => {
-                rows(&request.topics).zip(rows(&response.topics)).find_map(
-                    |((topic, it), (_, response))| {
-                        of_row(topic, it.index, it.current_leader_epoch, response.error)
-                    },
-                )
-            }
-            (_, Response::Fetch(response)) => {
-                rows(&response.topics).find_map(|(topic, it)| of_row(topic, it.index, -1, it.error))
+            (Request::Fetch(request), Response::Fetch(response)) => {
+                let session = self
+                    .responses
+                    .sessions
+                    .get(&(arrival.place, request.session_id));
+                let kept = session
+                    .into_iter()
+                    .flatten()
+                    .map(|it| (&it.topic, &it.requested));
+                let requested = Vec::from_iter(rows(&request.topics).chain(kept));
+                rows(&response.topics).find_map(|(topic, it)| {
+                    let own = requested
+                        .iter()
+                        .find(|(of, row)| is_same_topic(of, topic) && row.index == it.index);
+                    of_row(
+                        topic,
+                        it.index,
+                        own.map_or(-1, |(_, it)| it.current_leader_epoch),
+                        it.error,
+                    )
+                })
             }
             (Request::ListOffsets(request), Response::ListOffsets(response)) => {
                 rows(&request.topics).zip(rows(&response.topics)).find_map(
@@ -120,9 +139,6 @@ impl World {
                 .topics
                 .iter()
                 .find_map(|it| of_row(&it.topic, it.partitions[0], -1, first)),
-            (Request::ShareFetch(_) | Request::ShareAcknowledge(_), _) => {
-                self.needless_queue_error(arrival, response)
-            }
             _ => self.must_succeed(arrival, first).then_some(first),
         }
     }
@@ -215,6 +231,11 @@ impl World {
                 self.must_serve(arrival, id)
             }),
             Request::ListGroups(_) | Request::ListTransactions(_) => are_all_available,
+            // The writer of dead letters asks one broker for all groups.
+            Request::DescribeShareGroupOffsets(it) if it.groups.len() > 1 => it
+                .groups
+                .iter()
+                .all(|it| self.must_serve(arrival, metadata.offsets_partition_of(&it.group_id))),
             _ => match (groups::group_of(request), transactions::id_of(request)) {
                 (Some(group), _) => self.must_serve(arrival, metadata.offsets_partition_of(group)),
                 (_, Some(id)) => {

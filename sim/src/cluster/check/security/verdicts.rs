@@ -59,11 +59,17 @@ impl Exchange<'_> {
         let is_forwarded = self.request.needs_controller();
         let errors = self.errors();
         if let refusal @ Some(_) = self.refusal() {
+            // A refusal for a later need shows that the broker has not checked an earlier one.
+            let is_permitted = holds(self.at_gateway(), needs, None);
             require!(
                 holds(self.at_gateway(), needs, refusal)
                     || (is_forwarded && holds(self.at_controller(), needs, refusal))
                     || self.may_have_hidden_assignment(),
-                "wrongly-denied",
+                if is_permitted {
+                    "wrongly-denied"
+                } else {
+                    "unauthorized"
+                },
                 "{self}"
             );
             return Ok(());

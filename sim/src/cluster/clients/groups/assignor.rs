@@ -8,6 +8,9 @@ use seedlog_core::ids::PartitionId;
 
 use crate::cluster::history::metadata::Metadata;
 
+/// The number of partitions of each topic, from a Metadata response.
+pub type Known = BTreeMap<String, usize>;
+
 pub fn by_name(ids: &BTreeSet<PartitionId>, metadata: &Metadata) -> Vec<PartitionsByName> {
     let named = by_id(ids).into_iter().map(|it| PartitionsByName {
         topic: metadata.name_of(it.topic_id).into(),
@@ -37,7 +40,11 @@ pub fn named_ids(topics: &[PartitionsByName], metadata: &Metadata) -> BTreeSet<P
 
 /// Assigns each topic's partitions to its subscribers round-robin. A partition that another member still owns goes to
 /// nobody (KIP-429). If no member owns any, the first subscriber changes with the generation, so that partitions move.
-pub fn assign(response: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAssignment> {
+pub fn assign(
+    response: &JoinGroupResponse,
+    metadata: &Metadata,
+    known: Option<&Known>,
+) -> Vec<MemberAssignment> {
     let members = response.members.iter();
     let members = members.filter(|_| !response.skip_assignment);
     let members = BTreeMap::from_iter(members.map(|it| {
@@ -60,7 +67,14 @@ pub fn assign(response: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAs
                 readers[(it.index as usize + shift) % readers.len()] == member
                     && !taken.contains(it)
             };
-            given.extend(metadata.partitions_of(topic).into_iter().filter(is_its));
+            let count = known.map_or(usize::MAX, |it| it.get(topic).copied().unwrap_or(0));
+            given.extend(
+                metadata
+                    .partitions_of(topic)
+                    .into_iter()
+                    .take(count)
+                    .filter(is_its),
+            );
         }
         let assignment = Assignment {
             topics: by_name(&given, metadata),

@@ -1,10 +1,13 @@
 //! A slot in a group, filled by one member process after another. Each uses any protocol, and may be static. A member
 //! leaves, dies, or stalls until it is a zombie: at random during the faults, and when a later drill orders it to.
 
+use std::sync::Arc;
+
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
+use super::assignor::Known;
 use super::membership::{GroupProtocol, MemberConfig, MemberState, Membership};
 use super::{commit, fetch_offsets, FEEDS};
 use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
@@ -17,6 +20,7 @@ use crate::cluster::scenario::plan::Kind;
 use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 
 const SESSION_US: u64 = SHORT_SESSION_MS * 1_000;
+const METADATA_AGE_US: u64 = 700_000;
 const REBALANCE_US: u64 = 2 * SESSION_US;
 /// The most of its own pause that a coordinator counts towards a member's timeout. See `core/src/ledger/clock.rs`.
 const PAUSE_COUNTED_MS: u64 = 500;
@@ -45,6 +49,10 @@ pub struct GroupMember {
     version: Option<i16>,
     /// The last time at which a request had an unknown outcome.
     missed_us: u64,
+    /// With `stale_metadata`: the partitions in the member's last Metadata response, and the time of the next request.
+    known: Option<Arc<Known>>,
+    metadata_due_us: u64,
+    asks_for_metadata: bool,
     wakes_us: u64,
 }
 
@@ -273,16 +281,19 @@ impl GroupMember {
         }))
     }
 
-    /// Checks that a member is evicted only after its session timeout, or for its own misbehaviour in a drill.
+    /// Checks that a member is evicted only after its session timeout, for its own misbehaviour in a drill, or by a
+    /// request that names its instance id.
     fn judge_eviction(&self, process: &Process, error: ErrorCode, cx: &Context) -> Verdict {
         let is_forgotten = matches!(
             error,
             ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound
         );
-        let is_alive = process.member.config.instance.is_none()
-            && process
-                .alive_us
-                .is_some_and(|it| cx.findings.now_us < it + SESSION_US * 9 / 10);
+        let instance = process.member.config.instance.clone();
+        let claimed_us =
+            instance.and_then(|it| cx.history.drills.claimed_us.get(&(self.group.into(), it)));
+        let is_alive = process.alive_us.is_some_and(|it| {
+            cx.findings.now_us < it + SESSION_US * 9 / 10 && claimed_us < Some(&it)
+        });
         let is_fenced = error == ErrorCode::FencedInstanceId
             || (error == ErrorCode::FencedMemberEpoch
                 && self.missed_us < cx.history.drills.changed_us);
@@ -295,7 +306,8 @@ impl GroupMember {
                     )
             });
         require!(
-            !((is_forgotten && is_alive) || (is_innocent && (is_forgotten || is_fenced))),
+            !((is_alive && (is_forgotten || error == ErrorCode::FencedInstanceId))
+                || (is_innocent && (is_forgotten || is_fenced))),
             "evicted",
             "member {} of {} gets {} without a cause",
             self.slot,
@@ -355,7 +367,14 @@ impl Script for GroupMember {
         let Some(node) = self.coordinator else {
             return Some(cx.find_coordinator(self.group));
         };
+        self.asks_for_metadata =
+            cx.plan.stale_metadata > 0 && cx.findings.now_us >= self.metadata_due_us;
+        if self.asks_for_metadata {
+            self.metadata_due_us = cx.findings.now_us + METADATA_AGE_US;
+            return Some(cx.fetch_metadata());
+        }
         let mut process = self.process.take().unwrap_or_else(|| self.start(cx));
+        process.member.known.clone_from(&self.known);
         if !self.delays_rebalance(&mut process, cx) {
             process.member.revoke_and_rejoin();
         }
@@ -443,7 +462,23 @@ impl Script for GroupMember {
         Ok(true)
     }
 
+    fn on_metadata(&mut self, response: &MetadataResponse) {
+        self.asks_for_metadata = false;
+        let feeds = response
+            .topics
+            .iter()
+            .filter(|it| FEEDS.contains(&it.name()));
+        self.known = Some(Arc::new(
+            feeds
+                .map(|it| (it.name().into(), it.partitions.len()))
+                .collect(),
+        ));
+    }
+
     fn on_no_response(&mut self, cx: &mut Context) {
+        if std::mem::take(&mut self.asks_for_metadata) {
+            return;
+        }
         if let (Some(_), Some(process)) = (self.coordinator.take(), &mut self.process) {
             process.member.on_no_response();
             process
@@ -456,6 +491,7 @@ impl Script for GroupMember {
 
     fn timeout_us(&self, _: &mut Context) -> u64 {
         match &self.process {
+            _ if self.asks_for_metadata => 100_000,
             _ if self.coordinator.is_none() => 300_000,
             Some(it) if it.member.is_classic() && it.member.state != MemberState::Stable => {
                 PATIENT_US + REBALANCE_US + SESSION_US

@@ -1,13 +1,14 @@
 //! The member's side of the group protocols, as in a client library. The application decides when to revoke partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded::{self, Assignment, Subscription};
 use seedlog_core::ids::PartitionId;
 
-use super::assignor::{assign, by_id, by_name, named_ids};
+use super::assignor::{assign, by_id, by_name, named_ids, Known};
 use crate::cluster::clients::context::Context;
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::metadata::partition_id;
@@ -101,6 +102,8 @@ pub struct Membership {
     /// Whether a heartbeat that timed out may still arrive, and undo a later one.
     has_missed: bool,
     pub heartbeat_due_us: u64,
+    /// What the member knows of the topics, if it does not read the committed metadata.
+    pub known: Option<Arc<Known>>,
 }
 
 pub fn partition_ids(topics: &[PartitionsById]) -> BTreeSet<PartitionId> {
@@ -171,7 +174,9 @@ impl Membership {
 
     fn subscribed(&self, cx: &Context) -> usize {
         let count = |topic: &String| cx.history.metadata.partitions_of(topic).len();
-        self.config.topics.iter().map(count).sum()
+        // A leader assigns the topics of the other members too.
+        let known = self.known.as_ref().map(|it| it.values().sum());
+        known.unwrap_or_else(|| self.config.topics.iter().map(count).sum())
     }
 
     /// Returns the next request to the coordinator, if one is due.
@@ -319,7 +324,11 @@ impl Membership {
             Response::JoinGroup(response) => {
                 self.id.clone_from(&response.member_id);
                 self.epoch = response.generation_id;
-                self.state = MemberState::Syncing(assign(response, &cx.history.metadata));
+                self.state = MemberState::Syncing(assign(
+                    response,
+                    &cx.history.metadata,
+                    self.known.as_deref(),
+                ));
                 None
             }
             Response::SyncGroup(response) => {

@@ -17,7 +17,7 @@ use crate::choices::Choices;
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
     TopicPlan, CLEANUP_POLICY, EXPIRING, FLUSH_MS, IMPORTED, KEYED, PLAIN, RETENTION_BYTES,
-    RETENTION_MS, STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, UNSYNCED, WINDOWED,
+    RETENTION_MS, STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, UNSYNCED, WIDE, WINDOWED,
 };
 
 /// The `max.message.bytes` of the topic `stamped`.
@@ -66,6 +66,14 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
     }
     if plan.tombstones > 0 {
         all.extend(compacted_topics(replicas, &mut draw));
+    }
+    if plan.wide_partitions > 0 {
+        all.push(TopicPlan::new(
+            WIDE,
+            plan.wide_partitions as u32,
+            replicas.min(2).max(plan.least_copies),
+            &[],
+        ));
     }
     if plan.flush_messages > 0 {
         let configs = [

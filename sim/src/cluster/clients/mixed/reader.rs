@@ -14,7 +14,7 @@ use crate::cluster::clients::PATIENT_US;
 use crate::cluster::history::{batches_of, Phase};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::{
-    EARLIEST, EARLIEST_LOCAL, FAR_OFFSET, KEYED, LATEST, MAX_TIMESTAMP, TRIMMED,
+    EARLIEST, EARLIEST_LOCAL, KEYED, LATEST, MAX_TIMESTAMP, TRIMMED,
 };
 
 const WAIT_MAX_MS: i32 = 400;
@@ -144,11 +144,8 @@ impl Script for MixedReader {
             let offset =
                 cx.draw
                     .pick(&[LATEST, (known.end() - 3).max(0), (known.end() - 9).max(0)]);
-            known.requested_start = if offset == LATEST {
-                FAR_OFFSET
-            } else {
-                offset.max(known.requested_start)
-            };
+            // The judge raises this when a broker has resolved `LATEST`.
+            known.requested_start = offset.max(known.requested_start);
             // The remaining records may be moving from memory into a segment while this lookup runs.
             self.unsent = vec![list_offsets(&[route], cx)];
             return Some((leader, route.delete_before(offset)));

@@ -2,6 +2,8 @@
 
 mod operator;
 mod worker;
+mod writer;
 
 pub use operator::QueueOperator;
 pub use worker::Worker;
+pub use writer::LetterWriter;

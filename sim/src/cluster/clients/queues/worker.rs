@@ -1,5 +1,5 @@
 //! A worker of a share group. During the faults it accepts, releases, rejects, renews, stalls, vanishes and repeats
-//! acknowledgements. Afterwards it accepts everything.
+//! acknowledgements. Afterwards it accepts everything. A proxy fetches any partition, and gives some records back unseen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,13 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::message;
 
 use crate::cluster::clients::context::{
-    unexpected_response, usual_timeout_us, Context, Outgoing, Routes, Script,
+    unexpected_response, usual_timeout_us, Context, Outgoing, Route, Routes, Script,
 };
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::queues::{Held, Member};
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::findings::Violation;
-use crate::cluster::scenario::workload::QueuesPlan;
+use crate::cluster::scenario::workload::{QueuesPlan, PROXY_PREFIX, UNCLEAN};
 
 /// The acknowledgements of each partition in a request.
 type Partitions = BTreeMap<PartitionId, Vec<AcknowledgementBatch>>;
@@ -41,6 +41,9 @@ pub struct Worker {
     group: &'static str,
     /// The key of this worker's member in its group.
     slot: u64,
+    is_proxy: bool,
+    /// The topics that the shared routes leave out.
+    private_routes: Routes,
     member_id: String,
     epoch: i32,
     coordinator: Option<NodeId>,
@@ -61,6 +64,8 @@ impl Worker {
             plan,
             group,
             slot: nth.max(1),
+            is_proxy: nth > 1 && nth + plan.proxies >= plan.workers,
+            private_routes: Routes::new(),
             member_id: String::new(),
             epoch: 0,
             coordinator: None,
@@ -96,17 +101,13 @@ impl Worker {
         let Some(coordinator) = self.coordinator else {
             return cx.find_coordinator(self.group);
         };
-        let topics = cx
-            .plan
-            .workload
-            .queue_topics()
-            .into_iter()
-            .map(String::from);
+        let topics = cx.plan.queue_topics().into_iter().map(String::from);
         let request = message!(ShareGroupHeartbeatRequest {
             group_id: self.group.into(),
             member_id: self.member_id.clone(),
             member_epoch: if leaves { LEAVES } else { self.epoch },
             topic_names: (self.epoch == 0).then(|| topics.collect()),
+            is_proxy: self.is_proxy,
         });
         (coordinator, Request::ShareGroupHeartbeat(request))
     }
@@ -128,6 +129,8 @@ impl Worker {
         held.retain(|&(id, offset), it| {
             let kind = if it.is_gap {
                 Some(Gap)
+            } else if cx.history.phase == Phase::Chaos && cx.findings.now_us < it.busy_until_us {
+                may_renew.then_some(Renew)
             } else {
                 cx.draw.pick(&kinds)
             };
@@ -160,6 +163,11 @@ impl Worker {
             session_epoch: if closes { -1 } else { 1 },
             is_renew_ack: true,
             topics: topics_of(self.outcomes(node, true, cx)),
+            undelivered_delay_ms: if self.is_proxy && !closes {
+                cx.draw.pick(&[-1, 0, 0, 300])
+            } else {
+                -1
+            },
         });
         if closes {
             self.restart(cx);
@@ -287,7 +295,17 @@ impl Worker {
                         .binary_search_by_key(&offset, |it| it.offset)
                         .is_err();
                     let key = (partition_id(topic.topic_id, it.index), offset);
-                    self.member(cx).held.insert(key, Held { node, is_gap });
+                    // A long job needs its lock renewed.
+                    let busy_us = u64::from(self.misbehaves(cx, 30)) * 2_500 * self.plan.lock_ms;
+                    let busy_until_us = cx.findings.now_us + busy_us;
+                    self.member(cx).held.insert(
+                        key,
+                        Held {
+                            node,
+                            is_gap,
+                            busy_until_us,
+                        },
+                    );
                 }
             }
         }
@@ -305,18 +323,39 @@ impl Script for Worker {
         if !cx.history.queues.is_set_up || (is_chaos && now_us < self.stalls_until_us) {
             return None;
         }
-        let member_id = format!("m{}.{}", self.slot, self.member(cx).starts);
+        let prefix = if self.is_proxy { PROXY_PREFIX } else { "m" };
+        let member_id = format!("{prefix}{}.{}", self.slot, self.member(cx).starts);
         if member_id != self.member_id {
             (self.member_id, self.epoch, self.sessions) = (member_id, 0, BTreeSet::new());
         }
         self.wait_ms = 0;
-        let is_paused = is_chaos && cx.history.queues.paused == Some(self.group);
+        let mut routes = routes.clone();
+        routes.extend(self.private_routes.clone());
+        if self.is_proxy {
+            let topics = cx.plan.queue_topics();
+            self.assigned = routes
+                .values()
+                .filter(|it| topics.contains(&&it.name[..]))
+                .map(|it| it.id)
+                .collect();
+        }
+        let is_paused = !self.is_proxy && cx.history.queues.paused == Some(self.group);
         match (is_paused, self.epoch) {
             (true, 1..) | (false, 0) => Some(self.heartbeat(is_paused, cx)),
             (false, _) if now_us >= self.heartbeat_us => Some(self.heartbeat(false, cx)),
             // A member that has left may go on, so that its saves race with the operator's change.
-            _ => self.work(routes, cx),
+            _ => self.work(&routes, cx),
         }
+    }
+
+    fn on_metadata(&mut self, response: &MetadataResponse) {
+        let topics = response.topics.iter().filter(|it| it.name() == UNCLEAN);
+        let routes =
+            topics.flat_map(|topic| topic.partitions.iter().map(|it| Route::of(topic, it)));
+        self.private_routes = routes
+            .filter(|it| it.leader.0 >= 0)
+            .map(|it| (it.id, it))
+            .collect();
     }
 
     fn takes_new_connection(&mut self) -> bool {

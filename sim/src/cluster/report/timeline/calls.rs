@@ -9,8 +9,8 @@ use seedlog_core::ids::{PartitionId, Uuid};
 use super::event::{name_of, Event, Kind, METADATA_NAME};
 use super::transactions;
 use crate::cluster::check::queues::acknowledgements_in;
-use crate::cluster::check::responses::arrivals::rows;
-use crate::cluster::history::metadata::partition_id;
+use crate::cluster::clients::errors::first_error;
+use crate::cluster::history::metadata::{partition_id, rows};
 use crate::cluster::history::records_of;
 use crate::cluster::report::facts::Fact;
 
@@ -279,8 +279,9 @@ impl<'a> Words<'a> {
             Response::JoinGroup(it) => (it.error, format!("generation {}", it.generation_id)),
             Response::SyncGroup(it) => (it.error, done()),
             Response::ShareGroupHeartbeat(it) => (it.error, format!("epoch {}", it.member_epoch)),
-            Response::AlterShareGroupOffsets(it) => (it.error, done()),
-            Response::DeleteShareGroupOffsets(it) => (it.error, done()),
+            Response::AlterShareGroupOffsets(_) | Response::DeleteShareGroupOffsets(_) => {
+                (first_error(response), done())
+            }
             Response::Heartbeat(it) => (it.error, done()),
             Response::InitProducerId(it) if it.producer_epoch == 0 => {
                 (it.error, format!("producer id {}", it.producer_id))
@@ -289,6 +290,9 @@ impl<'a> Words<'a> {
             Response::CreatePartitions(it) => (it.topics.first()?.error, done()),
             Response::DeleteTopics(it) => (it.topics.first()?.error, done()),
             Response::IncrementalAlterConfigs(it) => (it.results.first()?.error, done()),
+            Response::DeleteGroups(_) | Response::OffsetDelete(_) => {
+                (first_error(response), done())
+            }
             _ => transactions::describe_response(response)?,
         };
         self.outcome(error, success);

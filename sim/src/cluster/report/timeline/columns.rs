@@ -47,7 +47,23 @@ impl Explanation {
             let near =
                 all.filter(|(_, it)| is_near(it) && it.kind != Kind::Heartbeat && !is_request(it));
             let last = near.take(LAST_EVENTS).map(|it| it.0);
-            last.chain(self.earlier).for_each(|at| is_shown[at] = true);
+            let latest = |is_wanted: &dyn Fn(&Event) -> bool, count| {
+                let all = self.events.iter().enumerate().rev();
+                Vec::from_iter(
+                    all.filter(|(_, it)| is_wanted(it))
+                        .take(count)
+                        .map(|it| it.0),
+                )
+            };
+            let checkpoints = latest(&|it| it.is_checkpoint && is_near(it), self.nodes);
+            let is_of_queue = |it: &Event| {
+                self.queue
+                    .as_ref()
+                    .is_some_and(|queue| it.facts.contains(queue))
+            };
+            let values = latest(&is_of_queue, LAST_EVENTS);
+            let all = last.chain(self.earlier).chain(checkpoints).chain(values);
+            all.for_each(|at| is_shown[at] = true);
         }
         is_shown
     }

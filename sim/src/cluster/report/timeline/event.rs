@@ -9,6 +9,7 @@ use seedlog_core::metadata::METADATA;
 
 use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::report::facts::Fact;
+use crate::cluster::world::node::ShardAddress;
 
 /// The name of the metadata log in a timeline and a trace.
 pub const METADATA_NAME: &str = "meta/0";
@@ -58,6 +59,8 @@ pub struct Event {
     pub subjects: Vec<String>,
     /// Whether the event is routine work, which the column view omits.
     pub is_routine: bool,
+    /// A failure shows the last checkpoints of its partition, although they are routine.
+    pub is_checkpoint: bool,
     pub to: Option<Arrival>,
     /// The end time of a fault.
     pub until_us: Option<u64>,
@@ -78,6 +81,8 @@ pub struct Timeline {
     pub events: Vec<Event>,
     pub(super) image: Image,
     pub(super) replicas: BTreeMap<(usize, PartitionId), ReplicaOffsets>,
+    /// The used bytes of each shard's journal.
+    pub(super) journals: BTreeMap<ShardAddress, u64>,
     /// Each node's last epoch and vote.
     pub(super) votes: BTreeMap<usize, (i32, i32)>,
     /// The requests in flight, each with the node that it was sent to.

@@ -30,6 +30,8 @@ pub struct Explanation {
     pub(super) disputed: Vec<Disputed>,
     /// The partition or group in focus.
     pub(super) subject: String,
+    /// The queue that the failure is about.
+    pub(super) queue: Option<Fact>,
 }
 
 /// Runs a plan and keeps its events.
@@ -61,9 +63,12 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
         earlier,
         disputed,
         subject: first_partition(plan),
+        queue: fact.clone().filter(|it| matches!(it, Fact::Queue(..))),
     };
     let group = match fact {
-        Some(Fact::GroupOffset(group, _) | Fact::Assignment(group, _)) => Some(group),
+        Some(Fact::GroupOffset(group, _) | Fact::Assignment(group, _) | Fact::Queue(group, _)) => {
+            Some(group)
+        }
         _ => None,
     };
     if let Some(subject) = group.or(explanation.subject_of_failure()) {
@@ -91,7 +96,7 @@ fn origin(events: &[Event], fact: &Fact) -> Option<usize> {
         return events.iter().position(establishes);
     }
     // The response or the vote that failed the check is an event too, and is skipped.
-    let is_itself_one = matches!(fact, Fact::Assignment(..) | Fact::Vote(_));
+    let is_itself_one = matches!(fact, Fact::Assignment(..) | Fact::Vote(_) | Fact::Queue(..));
     let mut all = (0..events.len())
         .rev()
         .filter(|it| establishes(&events[*it]));

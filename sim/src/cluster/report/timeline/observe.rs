@@ -334,12 +334,68 @@ impl World {
         timeline.events.push(event);
     }
 
+    /// Records that a group's coordinator has committed a value of a queue, or has deleted it.
+    pub fn observe_queue(
+        &mut self,
+        group: &str,
+        id: PartitionId,
+        value: impl FnOnce() -> Option<String>,
+    ) {
+        self.record(|world| {
+            let name = name_of(id, &world.monitor.names);
+            let coordinator = world
+                .monitor
+                .last_leader(world.history.metadata.offsets_partition_of(group));
+            let what = value().map_or("is deleted".into(), |it| format!("has {it}"));
+            Event {
+                lane: coordinator.map_or(Lane::World, Lane::Node),
+                text: format!("commits that the queue of {group} in {name} {what}"),
+                subjects: vec![group.into(), name],
+                is_routine: true,
+                facts: vec![Fact::Queue(group.into(), id)],
+                ..Event::default()
+            }
+        });
+    }
+
+    /// Records that a checkpoint has freed blocks of a shard's journal, whose frames a start then no longer replays.
+    fn observe_journal(&mut self, place: ShardAddress) {
+        let shard = &self.nodes[place.node].shards[place.shard];
+        let used = shard.journal().used_bytes;
+        let before = self
+            .timeline
+            .as_mut()
+            .and_then(|it| it.journals.insert(place, used));
+        let Some(freed) = before.filter(|it| *it > used).map(|it| it - used) else {
+            return;
+        };
+        let logs = replicas_of(shard).map(|it| (it.log().id(), it.log().tail_start()));
+        for (id, tail_start) in Vec::from_iter(logs) {
+            self.record(|world| {
+                let name = name_of(id, &world.monitor.names);
+                let text = format!(
+                    "frees {freed} bytes of journal {} after a checkpoint; {name} has segments up to offset {tail_start}",
+                    place.shard
+                );
+                Event {
+                    lane: Lane::Node(place.node),
+                    text,
+                    subjects: vec![name],
+                    is_routine: true,
+                    is_checkpoint: true,
+                    ..Event::default()
+                }
+            });
+        }
+    }
+
     /// Records what a shard's turn has changed in the metadata and in its replicas.
     pub fn observe_turn(&mut self, place: ShardAddress) {
         if self.timeline.is_none() {
             return;
         }
         self.observe_metadata();
+        self.observe_journal(place);
         let shard = &self.nodes[place.node].shards[place.shard];
         let replicas = replicas_of(shard).filter(|_| shard.has_recovered());
         let replicas =

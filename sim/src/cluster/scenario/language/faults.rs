@@ -3,6 +3,7 @@
 use super::time;
 use crate::cluster::scenario::line::{Line, TextError};
 use crate::cluster::scenario::plan::{Cue, Fault, Kind, Plan, Target, UNTIL_END};
+use crate::cluster::scenario::workload::QUEUE_GROUPS;
 
 pub const ROLES: [(&str, Target); 4] = [
     ("controller", Target::Controller),
@@ -41,6 +42,7 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
     if !is_for_all {
         targets(line, plan, &mut fault)?;
     }
+    check_reset(line, plan, &fault)?;
     if line.take("for") {
         fault.for_ms = time::read(line, UNTIL_END)?;
     }
@@ -66,6 +68,19 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
         Kind::Blackout | Kind::RollingRestart | Kind::Oracle | Kind::LoseQuorum => vec![fault],
         _ => (0..plan.brokers as usize).map(on_node).collect(),
     })
+}
+
+fn check_reset(line: &Line, plan: &Plan, fault: &Fault) -> Result<(), TextError> {
+    let is_share_group =
+        |key: usize| QUEUE_GROUPS.contains(&plan.workload.coordinator_keys()[key].name());
+    match (fault.kind, fault.target) {
+        (Kind::ResetQueue, Target::CoordinatorOf(key)) if is_share_group(key) => Ok(()),
+        (Kind::ResetQueue, _) => Err(line.error(format!(
+            "write `reset-queue coordinator of {}`",
+            QUEUE_GROUPS[0]
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn check_features(line: &Line, plan: &Plan, fault: &Fault) -> Result<(), TextError> {

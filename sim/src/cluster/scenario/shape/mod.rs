@@ -43,8 +43,9 @@ fn has(seed: u64, what: &str, one_in: u64) -> bool {
     Choices::new(seed, what, 0).chance(1, one_in)
 }
 
-fn has_transactions(seed: u64) -> bool {
-    has(seed, "transactions", 4)
+/// Draws one of [`Plan::FEATURES`]. Each is in a third of the seeds, so each pair of them is in a ninth.
+fn has_feature(seed: u64, name: &str) -> bool {
+    has(seed, name, 3)
 }
 
 impl Plan {
@@ -75,7 +76,7 @@ impl Plan {
             abuser: has(seed, "cluster-abuser", 5).into(),
             sustained: has(seed, "cluster-sustained", 3).into(),
             balancer: balancer(seed, brokers),
-            security: has(seed, "security", 6).into(),
+            security: has_feature(seed, "security").into(),
             tasks: (seed % TASKS_ONE_IN == 5).into(),
             ..Plan::with_clients(seed, brokers)
         }
@@ -95,7 +96,14 @@ impl Plan {
             flush_messages: draw.pick(&[5, 20, 100]) * u64::from(draw.chance(times, 8)),
             // Few seeds with transactions reach an operator's manual abort, so they get `unclean` twice as often.
             unclean: draw
-                .chance(if has_transactions(seed) { 2 } else { 1 }, 4)
+                .chance(
+                    if has_feature(seed, "transactions") {
+                        2
+                    } else {
+                        1
+                    },
+                    4,
+                )
                 .into(),
             small_pools: draw.chance(1, 4).into(),
             exact_clocks: draw.chance(1, 2).into(),
@@ -112,6 +120,8 @@ impl Plan {
             librdkafka: draw.chance(1, 3).into(),
             timeouts: draw.chance(1, 5).into(),
             upgrader: draw.chance(1, 6).into(),
+            consumer_sessions: (!has(seed, "plain-fetches", 4)).into(),
+            stale_metadata: has(seed, "stale-metadata", 2).into(),
             ..Plan::default()
         }
     }
@@ -195,16 +205,17 @@ impl Plan {
         plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
-        if has_transactions(seed) {
+        if has_feature(seed, "transactions") {
             plan.add_transactions(&mut Choices::new(seed, "cluster-transactions", 0));
         }
-        if has(seed, "http", 7) {
+        if has_feature(seed, "http") {
             plan.add_http(&mut Choices::new(seed, "cluster-http", 0));
         }
-        if has(seed, "queues", 6) {
+        if has_feature(seed, "queues") {
             plan.add_queues(&mut Choices::new(seed, "cluster-queues", 0));
         }
         plan.add_fork(&mut draw);
+        plan.add_wide_topic(&mut Choices::new(seed, "cluster-wide", 0));
         if has(seed, "no-faults", 10) {
             plan.remove_faults();
         }
@@ -248,8 +259,34 @@ impl Plan {
         };
         let at_ms = draw.below(self.chaos_ms);
         let target = target(draw, self.brokers);
-        if draw.chance(1, 2) {
-            self.insert(Fault::new(at_ms, kind, target, 0, draw.below(10_000)));
+        if !draw.chance(1, 2) {
+            return;
+        }
+        let value = draw.below(10_000);
+        if kind == Kind::LoseQuorum && draw.chance(5, 6) {
+            // The recovery prefers the survivor that has missed most.
+            let node = Target::Node(draw.below(self.holders()) as usize);
+            let cut = draw.pick(&[Kind::Isolate, Kind::HoldMetadata]);
+            let at_ms = draw.between(1_000, self.chaos_ms - 2_000);
+            self.insert_steps(
+                at_ms,
+                &[(0, cut, node, 1_800), (1_500, kind, node, 0)],
+                || value,
+            );
+        } else {
+            self.insert(Fault::new(at_ms, kind, target, 0, value));
+        }
+    }
+
+    /// Adds, in one seed of 20, a topic that takes a second word of the broker's dense tables, and rarely a second page.
+    fn add_wide_topic(&mut self, draw: &mut Choices) {
+        // These operators would move all of its partitions.
+        if self.workload.is_standard() && self.balancer + self.operator == 0 && draw.chance(1, 12) {
+            self.wide_partitions = 34;
+            if draw.chance(1, 10) {
+                // A journal's size bounds the metadata.
+                (self.wide_partitions, self.journal_kib) = (1_026, 4_096);
+            }
         }
     }
 

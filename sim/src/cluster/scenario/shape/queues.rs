@@ -3,7 +3,7 @@
 use super::transactions::CHAOS_MAX_MS;
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::{Cue, Fault, Kind, Plan, Target};
-use crate::cluster::scenario::workload::QueuesPlan;
+use crate::cluster::scenario::workload::{QueuesPlan, QUEUE_GROUPS};
 
 impl Plan {
     pub(super) fn add_queues(&mut self, draw: &mut Choices) {
@@ -14,6 +14,11 @@ impl Plan {
             deliveries: draw.pick(&[1, 3, 3, 5]),
             misbehaves: 1,
             resets: draw.below(2),
+            reconfigures: draw.chance(1, 3).into(),
+            starts: draw.pick(&[0, 0, 1, 1, 2]),
+            backoff_ms: draw.pick(&[0, 0, 300]),
+            dead_letters: draw.below(2),
+            proxies: draw.below(2),
         });
         // Only `sim 3` has a line for this workload.
         self.is_sim_3 = true;
@@ -21,6 +26,29 @@ impl Plan {
         self.chaos_ms = self.chaos_ms.min(CHAOS_MAX_MS + 2_000);
         self.pace_ms = self.pace_ms.min(100);
         self.faults.retain(|it| it.at_ms < self.chaos_ms);
+        if draw.chance(1, 4) {
+            let groups = self.workload.coordinator_keys().len() - QUEUE_GROUPS.len();
+            let group = Target::CoordinatorOf(groups + draw.below(2) as usize);
+            self.insert(Fault::new(
+                draw.between(1_000, self.chaos_ms - 1_000),
+                Kind::ResetQueue,
+                group,
+                0,
+                0,
+            ));
+        }
+        // Under ACLs, a broker that the controller cannot reach must deliver nothing, and must spend no attempt on that.
+        if self.security > 0 && self.brokers > 1 {
+            let node = Target::Node(draw.below(self.holders()) as usize);
+            let cut = draw.pick(&[Kind::Isolate, Kind::Deafen]);
+            self.insert(Fault::new(
+                draw.between(1_000, self.chaos_ms - 3_000),
+                cut,
+                node,
+                5_000,
+                0,
+            ));
+        }
         for _ in 0..draw.below(4) {
             let at_ms = draw.between(500, self.chaos_ms - 1_000);
             if draw.chance(1, 2) {
