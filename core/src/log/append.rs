@@ -157,6 +157,14 @@ impl Log {
         self.producers.refuse(header);
     }
 
+    /// Like [`Log::refuse`], for a refusal from before this broker led. It still counts if no other leader can have
+    /// accepted the retry: the log has deleted nothing, and has no batch of the producer.
+    pub(crate) fn refuse_if_never_appended(&mut self, header: &BatchHeader) {
+        if self.start() == 0 && self.producers.epoch(header.producer_id).is_none() {
+            self.refuse(header);
+        }
+    }
+
     /// Whether the batch would be accepted although its sequence cannot be checked, so that an earlier batch may have
     /// gone to the old leader. A refused producer retries from its oldest batch, so a batch that comes first twice has
     /// overtaken none.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::journal::Change;
 use super::Storage;
-use crate::batch::{headers_in, parse_header, producer_id_of, Marker};
+use crate::batch::{headers_in, parse_header, producer_id_of, BatchHeader, Marker};
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
@@ -83,25 +83,23 @@ impl Storage {
         if planted!(turn, ProducerStateBeforeAppend) && !has_space {
             log.note_producer_early(records, &validated, turn.now.wall_ms);
         }
+        let producer_id = validated.header().producer_id;
+        if let Some(first) = self
+            .backlog
+            .take_misdirected_batch(id, producer_id, turn.now.mono)
+        {
+            log.refuse_if_never_appended(&first);
+        }
         let sequence = log.check_sequence(&validated);
         // A duplicate needs no space. If it were refused, its retry would be acknowledged after later batches.
         let is_duplicate = matches!(sequence, SequenceCheck::Duplicate(..))
             && !planted!(turn, DuplicateNeedsJournalSpace);
         let had_other_leader = leads_others
             || (log.is_shared() && log.has_followed())
-            || self.backlog.was_misdirected(validated.header().producer_id);
+            || self.backlog.was_misdirected(producer_id);
         let is_out_of_order =
             sequence == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
-        // The producer's previous batch may have gone to another leader, or may still come.
-        let is_early = if is_out_of_order {
-            (had_other_leader || log.is_shared())
-                && log.is_behind_refusal(&validated)
-                && !planted!(turn, OutOfOrderBehindRefusal)
-        } else {
-            had_other_leader
-                && log.may_have_overtaken(&validated)
-                && !planted!(turn, TrustUnknownSequenceAtOnce)
-        };
+        let is_early = is_early(turn, log, &validated, is_out_of_order, had_other_leader);
         // A deposed leader lacks the batches that its successor has taken.
         let may_be_deposed = is_out_of_order && leads_others && !turn.has_lease();
         if let Some(error) = commit_error
@@ -316,11 +314,16 @@ impl Storage {
         }
     }
 
-    /// Calls [`Storage::record_misdirected`] for a batch that has just arrived, if this broker does not lead its
-    /// partition.
+    /// Like [`Storage::record_misdirected`] for a batch that has just arrived, if this broker does not lead its
+    /// partition. It remembers the batch too.
     pub fn record_if_misdirected(&mut self, turn: &Turn, id: PartitionId, records: &Bytes) {
         if self.replica(id).is_none_or(|it| it.leader_epoch() < 0) {
-            self.record_misdirected(turn, producer_id_of(records));
+            let header = parse_header(records).ok().filter(BatchHeader::has_producer);
+            if let Some(header) = header.filter(|_| !turn.is_only_node()) {
+                self.backlog.record_misdirected(header.producer_id);
+                self.backlog
+                    .record_misdirected_batch(id, header, turn.now.mono);
+            }
         }
     }
 
@@ -359,6 +362,25 @@ fn cannot_commit(replica: &Replica) -> Option<AppendError> {
         _ => return None,
     };
     Some(AppendError::of_request(code, text))
+}
+
+/// Whether the producer's previous batch may have gone to another leader, or may still come.
+fn is_early(
+    turn: &Turn,
+    log: &Log,
+    batch: &ValidatedBatch,
+    is_out_of_order: bool,
+    had_other_leader: bool,
+) -> bool {
+    if is_out_of_order {
+        (had_other_leader || log.is_shared())
+            && log.is_behind_refusal(batch)
+            && !planted!(turn, OutOfOrderBehindRefusal)
+    } else {
+        had_other_leader
+            && log.may_have_overtaken(batch)
+            && !planted!(turn, TrustUnknownSequenceAtOnce)
+    }
 }
 
 fn no_lease() -> AppendError {

@@ -10,6 +10,7 @@ pub(crate) use progress::ReplicaUpdate;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::batch::BatchHeader;
 use crate::config::Config;
 use crate::dense::{DenseMap, PartitionSet};
 use crate::ids::PartitionId;
@@ -19,6 +20,8 @@ use crate::time::Instant;
 /// The shortest interval at which an idle journal copies a partition's uncommitted batches to its head. This needs no
 /// timer, because heartbeats wake the shard.
 const CARRIED_EVERY_MS: u64 = 100;
+/// Clients give a batch up after this time (`delivery.timeout.ms`).
+const DELIVERY_TIMEOUT_MS: u64 = 120_000;
 
 /// The changes that the other brokers have not learned or fetched yet. The records of an only replica do not count.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +34,8 @@ pub struct Backlog {
     carried: BTreeMap<PartitionId, Instant>,
     /// Producers that have sent a batch while this broker did not lead its partition.
     misdirected: BTreeSet<i64>,
+    /// The first such batch of each producer and partition, and when it is forgotten.
+    misdirected_batches: BTreeMap<(i64, PartitionId), (BatchHeader, Instant)>,
 }
 
 impl Backlog {
@@ -73,6 +78,31 @@ impl Backlog {
 
     pub fn was_misdirected(&self, producer_id: i64) -> bool {
         self.misdirected.contains(&producer_id)
+    }
+
+    /// Remembers a batch whose successors may wait in a socket until this broker leads.
+    pub fn record_misdirected_batch(&mut self, id: PartitionId, header: BatchHeader, now: Instant) {
+        let (all, new) = (
+            &mut self.misdirected_batches,
+            (header, now.plus_millis(DELIVERY_TIMEOUT_MS)),
+        );
+        let first = all.entry((header.producer_id, id)).or_insert(new);
+        if first.1 <= now {
+            *first = new;
+        }
+        if all.len() > PRODUCERS_MAX {
+            all.pop_first();
+        }
+    }
+
+    pub fn take_misdirected_batch(
+        &mut self,
+        id: PartitionId,
+        producer_id: i64,
+        now: Instant,
+    ) -> Option<BatchHeader> {
+        let (header, until) = self.misdirected_batches.remove(&(producer_id, id))?;
+        (now < until).then_some(header)
     }
 
     pub fn has_changed(&self) -> bool {

@@ -24,7 +24,7 @@ use seedlog_net::consumer::topic_ref;
 use seedlog_net::records;
 
 use crate::choices::Choices;
-use crate::cluster::clients::probes;
+use crate::cluster::clients::{probes, Route};
 use crate::cluster::report::findings::readable;
 use crate::cluster::scenario::plan::{Kind, Plan};
 use crate::cluster::world::{Event, Options, World};
@@ -313,6 +313,14 @@ impl World {
             }
         }
         lines
+    }
+}
+
+fn route_of(world: &World) -> Route {
+    Route {
+        id: world.history.metadata.partition(TOPIC, 0),
+        name: TOPIC.into(),
+        ..Route::default()
     }
 }
 
