@@ -12,6 +12,7 @@ pub use waiters::{Outcome, Waiters, Watermark};
 
 use bytes::Bytes;
 
+use crate::batch::BatchHeader;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::log::{Ages, AppendError, Appended, Log, Position, Prefix, Retention, ValidatedBatch};
@@ -86,6 +87,11 @@ impl Replica {
     /// See [`Leadership::is_under_min_isr`].
     pub fn is_under_min_isr(&self) -> bool {
         self.role.leader().is_some_and(|it| it.is_under_min_isr)
+    }
+
+    /// Whether this batch would be appended: it is its producer's next, and enough replicas are in sync.
+    pub(crate) fn would_append(&self, header: &BatchHeader) -> bool {
+        !self.is_under_min_isr() && self.log().accepts_sequence(header)
     }
 
     /// The log end when this leadership began, or 0 on a follower.

@@ -117,8 +117,8 @@ impl Shard {
 
     /// Whether a transactional batch may go to the log now. One that the log will not append needs no grant.
     pub(super) fn may_append(&mut self, now: Now, batch: &Batch, out: &mut Effects) -> bool {
-        let log = self.storage.replica(batch.id).map(|it| it.log());
-        let is_new = |header: &BatchHeader| log.is_some_and(|it| it.accepts_sequence(header));
+        let replica = self.storage.replica(batch.id);
+        let is_new = |header: &BatchHeader| replica.is_some_and(|it| it.would_append(header));
         let new = batch.header_in_transaction().filter(is_new);
         new.is_none_or(|header| self.may_open(now, batch.id, producer_of(header), out))
     }

@@ -64,7 +64,7 @@ impl<T> Participants<T> {
     }
 
     /// Returns the write if it may go on now. A batch comes with its header: one that the log will not append, such as
-    /// a duplicate, needs no grant.
+    /// a duplicate, needs no grant. Below min ISR its wait for one would hold memory that other partitions need.
     pub fn admit(
         &mut self,
         turn: &Turn,
@@ -72,7 +72,7 @@ impl<T> Participants<T> {
         write: Write<T>,
         header: Option<BatchHeader>,
     ) -> Option<T> {
-        let is_new = header.is_none_or(|it| replica.log().accepts_sequence(&it));
+        let is_new = header.is_none_or(|it| replica.would_append(&it));
         self.verifier.admit(turn, replica, write, is_new)
     }
 
