@@ -182,7 +182,7 @@ impl Guarded for OffsetFetchRequest {
             refused.entry(it.group_id).or_default().extend(it.topics);
         }
         for group in &mut response.groups {
-            if kept.listed.contains(&group.group_id) {
+            if kept.listed.contains(&group.group_id) && !planted!(rights, AllOffsetsUnfiltered) {
                 group.topics.retain(|it| rights.sees_topic(&it.topic.name));
             }
             group

@@ -240,6 +240,7 @@ bugs! {
     SessionReportsErrorOnce = 552, [ClusterSeeds, Seeds], "A fetch session reports a lasting error only once.";
     SessionDoesNotRotate = 553, [ClusterSeeds, Seeds], "A partition that returned records keeps its place in a fetch session.";
     SessionForgetsNothing = 554, [ClusterSeeds, Seeds], "A fetch session ignores the forgotten topics of a request.";
+    SessionIgnoresUncommittedPartition = 555, [ClusterSeeds], "A parked fetch does not wait for a partition of its session whose only news is an uncommitted batch.";
     WriteThroughNotSynced = 560, [ClusterSeeds, Seeds], "Batches that are written through are not synced.";
     WriteThroughIndexNotSynced = 561, [ClusterSeeds, Seeds], "The index entries of batches that are written through are not synced.";
     IgnoreWriteThroughError = 562, [ClusterSeeds, Seeds], "A failed write-through counts as done.";
@@ -387,6 +388,7 @@ bugs! {
     EnforcedFetchWithoutLease = 910, [ClusterSeeds], "A broker that enforces ACLs serves fetches after its lease has ended.";
     QuotaOfEachShard = 911, [ClusterSeeds], "The shards of a broker do not tell each other of a quota's use.";
     GrantOutlivesAcls = 912, [ClusterSeeds], "A connection keeps the rights that it has been given when the ACLs change.";
+    AllOffsetsUnfiltered = 913, [ClusterSeeds], "An OffsetFetch for all topics of a group lists the topics that its client may not describe.";
     // Transactions.
     EndTxnFromAnyConnection = 920, [TransactionSeeds, Test("a_late_end_on_a_replaced_connection_is_refused")], "The coordinator takes an EndTxn from a connection that its producer has replaced (KAFKA-17754).";
     BatchOpensWithoutGrant = 921, [TransactionSeeds, Test("a_batch_for_a_partition_that_was_not_added_is_refused")], "A batch opens a transaction without the coordinator's grant (KIP-890).";
@@ -405,6 +407,7 @@ bugs! {
     PendingOffsetWinsByMarker = 934, [TransactionSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
     AbortsOfDataBatchesOnly = 935, [TransactionSeeds, Test("a_fetch_lists_every_aborted_transaction_that_overlaps_it")], "A fetch lists only the aborted transactions that have a data batch in its response.";
     FormerCoordinatorServesStableOffsets = 936, [Test("a_former_coordinator_serves_no_stable_offset")], "A former coordinator answers an OffsetFetch that requires stable offsets.";
+    LoadedTransactionHasNoTimer = 937, [TransactionSeeds], "A new coordinator starts the timer of an open transaction only at the next request for its id.";
 
     // Share groups.
     AcceptConfirmedBeforeSave = 963, [QueueSeeds, Test("an_acknowledgement_is_confirmed_only_when_it_is_durable")], "A leader confirms an acknowledgement before the coordinator has stored it.";
@@ -415,13 +418,15 @@ bugs! {
     CompactedOffsetsStayOpen = 968, [QueueSeeds, Test("open_offsets_that_compaction_removes_are_done")], "Open offsets whose batch compaction has removed stay available (KAFKA-17351).";
     AckBelowStartFinishesLater = 969, [QueueSeeds, Test("retention_does_not_wait_and_a_lock_outlives_it")], "An acknowledgement below the log start finishes later offsets too (KAFKA-19859).";
     RedeliveryIgnoresLockLimit = 970, [QueueSeeds, Test("a_slow_record_takes_one_place")], "A redelivery opens offsets beyond share.partition.max.record.locks (KAFKA-19555).";
+    AbortedBatchesAcquired = 971, [QueueSeeds, Test("markers_and_aborted_records_are_done_without_delivery")], "A read_committed share group gets the records of aborted transactions.";
     WithheldRecordsSpendAttempts = 972, [QueueSeeds], "A broker without a lease acquires records, withholds them from the response, and lets their locks time out.";
     AddedPartitionStartsAtEnd = 973, [QueueSeeds, Test("an_added_partition_begins_at_its_log_start")], "The queue of an added partition begins by share.auto.offset.reset (KAFKA-20742).";
     RepeatedAcknowledgementRefused = 974, [QueueSeeds, Test("a_repeated_acknowledgement_is_confirmed_also_beside_a_new_one")], "The repeat of an acknowledgement that has applied gets INVALID_RECORD_STATE.";
     UnwrittenLetterAccepted = 975, [QueueSeeds], "The writer of dead letters accepts a record whose letter has failed.";
     QueueIgnoresUncleanElection = 976, [QueueSeeds], "A queue stays done with the offsets that an unclean election has given to new records.";
     RenewalIgnored = 977, [QueueSeeds], "A leader confirms a renewal, and does not extend the lock.";
-    AbortedBatchesAcquired = 971, [QueueSeeds, Test("markers_and_aborted_records_are_done_without_delivery")], "A read_committed share group gets the records of aborted transactions.";
+    IdleQueueEvictedWithLocks = 978, [QueueSeeds], "A queue that no fetch has visited for a minute leaves memory although it has locks.";
+    EndedFetchKeepsWakeUp = 979, [QueueSeeds], "A woken share fetch that ends without visiting its queue wakes no other parked fetch.";
 
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";

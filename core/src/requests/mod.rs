@@ -392,6 +392,11 @@ impl Requests {
         self.pending.is_empty()
     }
 
+    /// See [`FetchSessions::check`].
+    pub fn check_sessions(&self, storage: &Storage) {
+        self.fetch_sessions.check(storage, &self.fetch_waiters);
+    }
+
     /// Panics if an invariant is broken.
     pub fn check(&self, is_hosted: impl Fn(PartitionId) -> bool) {
         for id in self.commit_waiters.partitions() {

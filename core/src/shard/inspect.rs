@@ -140,8 +140,8 @@ impl Shard {
         if self.storage.is_ready() {
             self.storage.check();
             self.check_clients();
-            self.requests.fetch_sessions().check(&self.storage);
-            self.queues.check();
+            self.requests.check_sessions(&self.storage);
+            self.queues.check(&self.storage);
         }
     }
 

@@ -206,6 +206,7 @@ impl Queues {
                     .all
                     .get_mut(&key)
                     .is_some_and(|it| it.woken.take_if(|it| *it == id).is_some())
+                    && !planted!(turn, EndedFetchKeepsWakeUp)
                 {
                     self.touched.insert(key);
                 }

@@ -29,7 +29,7 @@ use crate::turn::Turn;
 const CHECK_MS: u64 = 5_000;
 /// The same for a queue that is not ready.
 const RETRY_MS: u64 = 500;
-/// A queue without locks or saves leaves memory after so long without a fetch.
+/// A queue without locks or saves leaves memory after so long without a fetch or the end of an attempt.
 const IDLE_MS: u64 = 60_000;
 /// A queue acquires nothing while its save is older than this. Each such fetch would hold memory and then fail.
 const STALLED_MS: u64 = 1_000;
@@ -302,6 +302,18 @@ impl Hosted {
         .then_some(plan)
     }
 
+    /// Whether a parked fetch could get a record or an error, and no other fetch is on its way to take it.
+    pub fn must_wake(&self, replica: &Replica, is_full: bool, now: Instant) -> bool {
+        let budget = Budget {
+            records: 1,
+            ..Budget::default()
+        };
+        let is_waiting = self.reader.is_none() && self.woken.is_none() && !self.parked.is_empty();
+        is_waiting
+            && (matches!(self.state, State::Fenced(_))
+                || self.plan(replica, 0, &budget, is_full, now).is_some())
+    }
+
     /// Whether the queue has changes that are not stored.
     pub fn is_dirty(&self) -> bool {
         self.queue().is_some_and(|it| it.changes() > self.saved)
@@ -329,13 +341,14 @@ impl Hosted {
     }
 
     /// When the queue leaves memory, if nothing needs it.
-    pub fn evict_at(&self) -> Option<Instant> {
+    pub fn evict_at(&self, turn: &Turn) -> Option<Instant> {
         let has_requests = self.reader.is_some()
             || self.woken.is_some()
             || !self.readers.is_empty()
             || !self.parked.is_empty();
-        let is_needed =
-            has_requests || self.is_dirty() || self.queue().is_some_and(Queue::has_soft_state);
+        let has_soft_state = self.queue().is_some_and(Queue::has_soft_state)
+            && !planted!(turn, IdleQueueEvictedWithLocks);
+        let is_needed = has_requests || self.is_dirty() || has_soft_state;
         let idle_ms = self.queue().map_or(CHECK_MS, |_| IDLE_MS);
         (!is_needed).then(|| self.used_at.plus_millis(idle_ms))
     }

@@ -37,6 +37,7 @@ use crate::image::numeric_configs::QUEUE_BYTES;
 use crate::ledger::Clock;
 use crate::limits::SHARES_MAX;
 use crate::seed::Stream;
+use crate::storage::Storage;
 use crate::time::{earliest, Instant};
 use crate::timers::Timers;
 use crate::turn::Turn;
@@ -175,7 +176,7 @@ impl Queues {
     }
 
     /// Panics if an invariant is broken.
-    pub fn check(&self) {
+    pub fn check(&self, storage: &Storage) {
         let mut sums = (0, 0);
         for (key, it) in &self.all {
             it.queue().inspect(|it| it.check());
@@ -187,6 +188,12 @@ impl Queues {
             assert!(
                 pending.all(|it| self.pending.contains_key(it)),
                 "{key:?} waits for a request that has ended"
+            );
+            // Memory that another queue frees wakes nobody, so this takes the limits of a full shard.
+            let replica = storage.replica(key.id).filter(|_| !self.has_work());
+            assert!(
+                replica.is_none_or(|replica| !it.must_wake(replica, true, self.clock.time())),
+                "{key:?} has a record for a parked fetch"
             );
         }
         assert_eq!(

@@ -1,7 +1,7 @@
 //! Loads and unloads queues, and follows up on each change of one: its readers, its parked fetches and its timer.
 
-use super::hosted::{bytes_of, Hosted, QueueKey, State, NO_MEMORY};
-use super::queue::{Budget, Queue};
+use super::hosted::{bytes_of, Hosted, QueueKey, NO_MEMORY};
+use super::queue::Queue;
 use super::span::len;
 use super::Queues;
 use crate::contract::{DeadLetter, Discarded};
@@ -142,18 +142,10 @@ impl Queues {
         let mut woken = None;
         if it.reader.is_none() && !it.readers.is_empty() {
             self.runnable.extend(it.readers.pop_front());
-        } else if it.reader.is_none() && it.woken.is_none() && !it.parked.is_empty() {
-            let budget = Budget {
-                records: 1,
-                ..Budget::default()
-            };
-            if matches!(it.state, State::Fenced(_))
-                || it.plan(replica, 0, &budget, is_full, now).is_some()
-            {
-                woken = it.draw_parked(&mut self.draws);
-                woken.and_then(|id| it.parked.remove(&id));
-                it.woken = woken;
-            }
+        } else if it.must_wake(replica, is_full, now) {
+            woken = it.draw_parked(&mut self.draws);
+            woken.and_then(|id| it.parked.remove(&id));
+            it.woken = woken;
         }
         if !it.parked.is_empty() {
             it.want_check(false);
@@ -161,7 +153,7 @@ impl Queues {
         let at = earliest([
             it.send_at(),
             it.queue().and_then(Queue::next_expiry),
-            it.evict_at(),
+            it.evict_at(turn),
         ]);
         self.timers
             .shift(std::mem::replace(&mut it.timer_at, at), at, key.clone());
@@ -190,7 +182,7 @@ impl Queues {
             {
                 queue.expire(&mut cx);
             }
-            if it.evict_at().is_some_and(|at| at <= now) {
+            if it.evict_at(turn).is_some_and(|at| at <= now) {
                 self.unload(turn, &key);
                 continue;
             }

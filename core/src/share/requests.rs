@@ -116,6 +116,10 @@ impl Queues {
         let replica = self.leading(turn, storage, key)?;
         let hosted = self.all.get_mut(key).ok_or(NOT_HELD)?;
         let (now, generation) = (self.clock.time(), hosted.generation);
+        // A repeat is confirmed only while the queue stays in memory, and the last fetch may be long ago.
+        if all.iter().any(|it| it.1 != AcknowledgeType::Renew) {
+            hosted.used_at = now;
+        }
         hosted.refresh(turn, key, replica, now, &mut self.report);
         let (queue, mut cx) = hosted.attempts(now, &mut self.report).ok_or(NOT_HELD)?;
         let sender = |kind| Sender::new(generation, &worker.member, kind);

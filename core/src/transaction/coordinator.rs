@@ -319,6 +319,7 @@ impl Ledger for TransactionCoordinator {
         {
             let id = id.into();
             activity.begin(&id, now.plus_millis(value.timeout_ms as u64));
+            planted!(turn, LoadedTransactionHasNoTimer => continue);
             activity.schedule(&id, value.state);
         }
         let check_ms = turn.config.settings.offsets_check_ms;

@@ -1,6 +1,6 @@
 //! Tests which attempts of a queue count, the backoff between them, and what is reported about them.
 
-use seedlog_core::api::AcknowledgeType::{Accept, Reject, Release};
+use seedlog_core::api::AcknowledgeType::{Accept, Reject, Release, Renew};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode::InvalidRecordState;
 use seedlog_core::message;
@@ -67,6 +67,20 @@ fn a_repeated_acknowledgement_is_confirmed_also_beside_a_new_one() {
         assert_eq!(other.acknowledge(broker, &[(2..4, Accept)]), OK);
         assert_eq!(queues(broker), [[6, 0, 4]]);
     });
+}
+
+#[test]
+fn a_repeat_is_confirmed_after_a_long_job() {
+    let (broker, one, _) = &mut ten_records(&[]);
+    assert_eq!(one.fetch(broker, 4), [(0..4, 1)]);
+    for _ in 0..4 {
+        broker.pass(20_000);
+        assert_eq!(one.acknowledge(broker, &[(0..4, Renew)]), OK);
+    }
+    for _ in 0..2 {
+        assert_eq!(one.acknowledge(broker, &[(0..4, Accept)]), OK);
+        broker.pass(30_000);
+    }
 }
 
 #[test]

@@ -133,7 +133,9 @@ fn enough_at(
         let first = batches.iter().find(|it| it.0 == id);
         first.is_some_and(|it| it.1 > offset)
     });
-    if has_gap {
+    // Until it failed, an earlier partition may have had the only batch that can exceed the limits.
+    let mut results = response.topics.iter().flat_map(|it| &it.partitions);
+    if has_gap || results.any(|it| it.error != ErrorCode::None) {
         return None;
     }
     let came = batches.into_iter().map(|(id, base, bytes)| {

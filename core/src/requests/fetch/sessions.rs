@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::waiters::FetchWaiters;
 use crate::api::PartitionFetch;
 use crate::contract::{PartitionRequest, ShardParts};
 use crate::dense::DenseMap;
@@ -54,8 +55,9 @@ struct HostedSession {
     active: Vec<PartitionId>,
     /// The offset of the metadata at the last fetch.
     metadata: i64,
-    /// The token of the last fetch, which may still wait.
+    /// The token of the last fetch, and whether its last round may wait.
     token: u64,
+    may_park: bool,
     reads_follower: bool,
 }
 
@@ -78,6 +80,15 @@ impl HostedSession {
         for cached in self.partitions.values_mut() {
             cached.read_at = None;
         }
+    }
+
+    /// Whether the last round has found records or an error, either of which can end its fetch.
+    fn has_news(&self) -> bool {
+        let mut all = self.partitions.values();
+        all.any(|it| {
+            it.read_at
+                .is_none_or(|read| it.fetch.fetch_offset != read.watermark.offset)
+        })
     }
 }
 
@@ -110,7 +121,7 @@ impl FetchSessions {
     ) -> Skipped {
         let key = (caller.shard, conn);
         let session = self.sessions.entry(key).or_default();
-        session.token = caller.token;
+        (session.token, session.may_park) = (caller.token, request.interest.is_some());
         for (rank, id, part) in request.parts.drain(..) {
             if let PartitionRequest::Fetch(fetch) = part {
                 session.update(rank, id, fetch);
@@ -135,7 +146,7 @@ impl FetchSessions {
                 let part = PartitionRequest::Fetch(cached.fetch);
                 request.parts.push((cached.rank, *id, part));
                 session.reads_follower |= cached.fetch.follower == Some(turn.config.node);
-            } else if !cached.is_idle {
+            } else if !cached.is_idle && !planted!(turn, SessionIgnoresUncommittedPartition) {
                 uncommitted.push(*id);
             }
             if cached.is_idle {
@@ -201,8 +212,17 @@ impl FetchSessions {
             .count()
     }
 
-    /// Panics if a partition has changed without its sessions learning of it.
-    pub fn check(&self, storage: &Storage) {
+    /// Panics if a partition has changed without its sessions learning of it, or if its commit would wake no fetch.
+    pub fn check(&self, storage: &Storage, waiters: &FetchWaiters) {
+        for (&(shard, _), session) in self.sessions.iter().filter(|(_, it)| it.may_park) {
+            let token = session.token;
+            let mut active = session.active.iter();
+            let missed = active.find(|id| waiters.ignores(Caller { shard, token }, **id));
+            assert!(
+                missed.is_none() || session.has_news(),
+                "a parked fetch does not wait for {missed:?}"
+            );
+        }
         let partitions = self.sessions.values().flat_map(|it| &it.partitions);
         for (id, cached) in partitions.filter(|(_, it)| it.is_idle) {
             let bounds = storage.replica(*id).map(Bounds::of);

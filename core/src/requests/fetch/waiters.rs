@@ -161,6 +161,12 @@ impl FetchWaiters {
         }
     }
 
+    /// Whether this fetch waits, and not for this partition.
+    pub fn ignores(&self, fetch: Caller, id: PartitionId) -> bool {
+        let waiter = self.of_fetch.get(&fetch);
+        waiter.is_some_and(|it| !it.partitions.contains(&id))
+    }
+
     /// Fetches that wait for this partition.
     pub fn of(&self, id: PartitionId) -> Vec<Caller> {
         let watched = self.of_partition.get(&id);

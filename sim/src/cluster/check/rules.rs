@@ -104,7 +104,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("queue-content", "A share group gets only the records that its isolation level and its limits allow."),
     ("queue-count", "A delivery count is delivered once, and rises only with a response that has left, or with a change of the leader."),
     ("queue-durable", "Each delivery and each confirmed accept or reject is in a committed value of its queue."),
-    ("queue-lock", "A leader delivers a record again only after a release, the end of a session, or the whole lock time."),
+    ("queue-lock", "A lock ends only by its holder's acknowledgement, with its session, or after the whole lock time."),
     ("queue-lost", "An offset is done only if its holder has finished it, its last delivered attempt has ended, or it has no record. One that is given up has its dead letter, or is reported."),
     ("queue-repeat", "A leader confirms the repeat of an acknowledgement that it has confirmed."),
     ("queue-stuck", "After the faults every queue drains, and no fetch stays parked beside a record that it could take."),

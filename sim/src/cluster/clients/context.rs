@@ -242,6 +242,11 @@ pub trait Script: Boxed + Send {
         None
     }
 
+    /// Whether the client has a job that goes on while all others are idle.
+    fn works_while_idle(&self, _cx: &Context) -> bool {
+        false
+    }
+
     /// Whether the protocol requires that the next request to a broker never overtakes one that has timed out.
     fn keeps_order(&self) -> bool {
         false

@@ -107,7 +107,8 @@ impl Client {
         if matches!(
             cx.history.phase,
             Phase::Healed | Phase::Idle | Phase::Resting | Phase::Expiring
-        ) {
+        ) && !self.script.works_while_idle(cx)
+        {
             self.trusts_routes = false;
             return None;
         }
@@ -135,6 +136,9 @@ impl Client {
 
     /// Returns how long the client waits after a step in which it had nothing to send.
     pub fn idle_us(&self, cx: &Context) -> u64 {
+        if self.script.works_while_idle(cx) {
+            return POLL_US;
+        }
         let now_us = cx.findings.now_us;
         let wakes_us = self.script.wakes_us().filter(|it| *it > now_us);
         let wakes_us = wakes_us.unwrap_or(now_us + POLL_US);
@@ -253,6 +257,7 @@ impl Client {
                 (plan.pace_ms * self.slowness).max(plan.pace_ms.min(20))
             }
             Phase::Writing if self.script.is_done(Phase::Writing) && plan.has_mixed_load() => 20,
+            Phase::Idle => 100,
             _ if self.trusts_routes => 2,
             _ => 50,
         };

@@ -1,5 +1,6 @@
 //! The superuser who secures the cluster, and then keeps changing the tenants' ACLs, passwords and quotas.
 
+use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::AclOperation::*;
 use seedlog_core::api::AclResourceType::{Cluster, Group, Topic};
 use seedlog_core::api::*;
@@ -7,7 +8,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::ScramHash;
 
 use super::context::{Context, Outgoing, Routes, Script};
-use super::probes::{new_topic, set_configs};
+use super::probes::{new_topic, probe, set_configs};
 use crate::choices::Choices;
 use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
@@ -195,6 +196,18 @@ fn delete_acl(acl: AclBinding) -> Request {
     Request::DeleteAcls(DeleteAclsRequest { filters })
 }
 
+/// Sometimes commits an offset of [`HIDDEN`] in a tenants' group, so that a list of its offsets has a name to leak.
+fn commit_hidden_offset(cx: &mut Context) -> Option<Outgoing> {
+    let is_due = cx.history.tenancy.is_set_up && cx.history.phase == Phase::Chaos;
+    if !is_due || !cx.draw.chance(1, 8) {
+        return None;
+    }
+    let id = cx.offsets_partition_of(GROUPS[0]);
+    let leader = cx.history.metadata.partitions.get(&id)?.leader;
+    let commit = probe(OffsetCommitRequest::API.key, HIDDEN, GROUPS[0], cx)?;
+    (leader.0 >= 0).then_some((leader, commit))
+}
+
 impl SecurityAdmin {
     /// Returns the next set-up request. The steps follow the guide for securing a running cluster.
     fn set_up(&mut self, cx: &mut Context) -> Option<Request> {
@@ -256,6 +269,9 @@ impl SecurityAdmin {
 impl Script for SecurityAdmin {
     fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         if self.unacknowledged.is_none() {
+            if let Some(commit) = commit_hidden_offset(cx) {
+                return Some(commit);
+            }
             let step = self.set_up(cx);
             cx.history.tenancy.is_set_up = step.is_none();
             let has_faults = matches!(cx.history.phase, Phase::Chaos | Phase::Minority);

@@ -12,7 +12,7 @@ pub enum Phase {
     Minority,
     /// All brokers are back. Clients send nothing, so that no request helps the cluster to converge.
     Healed,
-    /// Nothing happens for the plan's `idle_s`. Another `Healed` follows.
+    /// For the plan's `idle_s`, nothing happens but one long job in each share group. Another `Healed` follows.
     Idle,
     /// Clients write to every partition.
     Writing,

@@ -193,7 +193,11 @@ const QUEUE_FLOORS: &[(&str, u64)] = &[
     ("share-coordinator-judged", 3_000),
 ];
 /// The floors of 160 seeds with queues, for their rare events.
-const RARE_IN_QUEUES: &[(&str, u64)] = &[("lock-extended", 2), ("queue-after-unclean-election", 1)];
+const RARE_IN_QUEUES: &[(&str, u64)] = &[
+    ("lock-extended", 2),
+    ("lock-held-for-a-minute", 1),
+    ("queue-after-unclean-election", 1),
+];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 5] = [
     ListTransactionsRequest::API.key,

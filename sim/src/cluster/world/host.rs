@@ -120,14 +120,15 @@ impl Host for NodeHost<'_> {
         later.find_map(|(at_us, it)| is_readable(it).then_some(*at_us))
     }
 
-    fn removed_us(&self, topic: &str, _: i32) -> Option<u64> {
+    fn removed_us(&self, topic: &str, index: i32) -> Option<u64> {
         let key = (self.node, topic.into());
-        self.world.monitor.deleted_us.get(&key).copied()
+        let (at_us, partitions) = *self.world.monitor.deleted_us.get(&key)?;
+        (index < partitions as i32).then_some(at_us)
     }
 
     fn created_us(&self, topic: &str) -> Option<u64> {
         let key = (self.node, topic.into());
-        self.world.monitor.created_us.get(&key).copied()
+        self.world.monitor.created_us.get(&key).map(|it| it.0)
     }
 
     fn batch_sizes(&self, id: PartitionId, from: i64) -> impl Iterator<Item = (i64, u64)> {

@@ -208,13 +208,15 @@ impl World {
         }
     }
 
-    /// Checks that a cluster without clients and faults keeps its controller and its leaders, however long it idles.
+    /// Checks that a cluster without faults keeps its controller and its leaders, however long it idles.
     fn stay_idle(&mut self) -> Verdict {
         if self.now_us >= self.history.idle_until_us {
             if self.plan.idle_s <= POWERED_FOR_S {
                 // The markers of timed-out transactions come late.
                 let awaited_ms = (self.plan.idle_s * 1_000).saturating_sub(20_000);
                 self.inside(self.old_records_are_deleted(awaited_ms))?;
+                // No request has come that could make up for a lost timer.
+                self.inside(self.transactions.all_have_ended(&self.monitor))?;
             }
             self.controlled_us = self.now_us;
             return self.begin(Phase::Healed);

@@ -38,9 +38,10 @@ pub struct Monitor {
     pub names: BTreeMap<Uuid, String>,
     /// Every topic that has ever existed, with its latest configs.
     pub topics: BTreeMap<Uuid, Topic>,
-    /// The times at which a shard last applied a topic's creation and its deletion, by node and topic name.
-    pub created_us: BTreeMap<(usize, String), u64>,
-    pub deleted_us: BTreeMap<(usize, String), u64>,
+    /// The times at which a shard last applied a topic's creation and its deletion, by node and topic name. Each comes
+    /// with the topic's number of partitions then.
+    pub created_us: BTreeMap<(usize, String), (u64, u32)>,
+    pub deleted_us: BTreeMap<(usize, String), (u64, u32)>,
     /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not tracked.
     pub lossy: BTreeSet<PartitionId>,
     /// The offset of each shard's image, by node, incarnation and shard.
@@ -278,7 +279,10 @@ impl Monitor {
         ] {
             let names = with.names().iter();
             let changed = names.filter(|(_, id)| !without.topics().contains_key(id));
-            times.extend(changed.map(|(name, _)| ((node, name.clone()), now_us)));
+            times.extend(changed.map(|(name, id)| {
+                let partitions = with.topics()[id].partitions();
+                ((node, name.clone()), (now_us, partitions))
+            }));
         }
     }
 

@@ -1,6 +1,9 @@
 //! Finds the cause for which a committed value has finished an offset, or has given it up.
 
+use std::ops::Range;
+
 use seedlog_core::api::AcknowledgeType::{Accept, Gap, Reject, Release};
+use seedlog_core::ids::PartitionId;
 
 use super::periods::{Delivery, QueueId, Value};
 use crate::cluster::report::facts::Fact;
@@ -185,15 +188,26 @@ impl World {
         if group == COMMITTED_QUEUE && fold.is_some_and(|it| it.outcome_of(offset) == Some(false)) {
             return Ok(Some("queue-passed-aborted"));
         }
-        if !self.monitor.compacts(id) {
-            return Ok(None);
-        }
-        let table = self.tables.entry(id).or_default();
-        table.catch_up(commits)?;
-        let record = table.records.get(&offset);
-        let is_removable =
-            record.is_some_and(|it| it.value.is_none() || table.is_obsolete(it, fold));
+        let is_removable = self.may_be_compacted(id, offset..offset + 1)?;
         Ok(is_removable.then_some("queue-passed-compacted"))
+    }
+
+    /// Whether compaction may have removed a record at one of these committed offsets.
+    fn may_be_compacted(
+        &mut self,
+        id: PartitionId,
+        offsets: Range<i64>,
+    ) -> Result<bool, Violation> {
+        if !self.monitor.compacts(id) {
+            return Ok(false);
+        }
+        let (table, fold) = (
+            self.tables.entry(id).or_default(),
+            self.transactions.fold(id),
+        );
+        table.catch_up(&self.monitor.commits[&id])?;
+        let mut records = table.records.range(offsets).map(|(_, it)| it);
+        Ok(records.any(|it| it.value.is_none() || table.is_obsolete(it, fold)))
     }
 
     /// Judges where a new queue begins. Returns the offset below which `share.auto.offset.reset` has skipped all records.
@@ -220,13 +234,19 @@ impl World {
             self.findings.count("queue-began-by-duration");
             let newest_ms =
                 Clock::default().wall_ms(self.now_us) + self.skews.ahead_ms - START_DURATION_MS;
-            let mut whole = commits
+            let whole = commits
                 .overlapping(commits.start.min(start)..start)
                 .map(|(header, _)| header);
-            let recent = whole.find(|it| {
+            let recent = whole.filter(|it| {
                 it.next_offset() <= start && !it.is_control() && it.max_timestamp > newest_ms
             });
-            return Ok(recent.map_or(start, |it| it.base_offset));
+            for offsets in Vec::from_iter(recent.map(|it| it.base_offset..it.next_offset())) {
+                // Compaction may have removed the record with the batch's newest timestamp.
+                if !self.may_be_compacted(id, offsets.clone())? {
+                    return Ok(offsets.start);
+                }
+            }
+            return Ok(start);
         }
         self.findings.count("queue-began-at-end");
         let since_us = self.queues.queues[&queue]

@@ -18,7 +18,7 @@ pub struct Acknowledgement {
     /// It releases a record that no worker has got, so the attempt does not count.
     pub is_undelivered: bool,
     call: (ConnId, CallId),
-    since_us: u64,
+    pub since_us: u64,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -18,6 +18,9 @@ use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::{COMMITTED_QUEUE, UNCLEAN, WRITER_PREFIX};
 use crate::cluster::world::World;
 
+/// A leader confirms a repeat for a minute of its own clock, which may run fast.
+const REPEATS_US: u64 = 58_000_000;
+
 impl World {
     /// Judges the response to a ShareFetch or a ShareAcknowledge.
     pub fn check_queues(
@@ -89,12 +92,21 @@ impl World {
         arrival: &Arrival,
     ) -> Verdict {
         let (group, id) = queue;
-        let period = self.queues.queues.entry(queue).or_default();
         if error == ErrorCode::InvalidRecordState {
             self.findings.count("queue-not-holder");
+            require!(
+                !all.iter().all(|it| self.surely_holds(queue, it.0, member, arrival)),
+                "queue-lock",
+                "{member} of group {group} holds offset {} of {id:?}, and its acknowledgement is refused",
+                all[0].0
+            );
+            let period = self.queues.queues.entry(queue).or_default();
             let is_confirmed = |(offset, kind): &(i64, AcknowledgeType)| {
                 let since_us = period.confirmed_us.get(&(*offset, member.into(), *kind));
-                since_us.is_some_and(|it| self.history.metadata.has_led(id, arrival.node(), *it))
+                since_us.is_some_and(|it| {
+                    self.now_us < it + REPEATS_US
+                        && self.history.metadata.has_led(id, arrival.node(), *it)
+                })
             };
             require!(
                 !all.iter().all(is_confirmed),
@@ -122,12 +134,33 @@ impl World {
                         last.filter(|it| it.member == member && it.node == arrival.place.node)
                     {
                         it.locked_us = it.locked_us.max(arrival.since_us);
+                        let is_long = it.locked_us - it.left_us > 60_000_000;
+                        self.findings.count_if("lock-held-for-a-minute", is_long);
                     }
                 }
                 _ => self.check_confirmed(queue, offset, member, kind)?,
             }
         }
         Ok(())
+    }
+
+    /// Whether nothing but the request of `arrival` can have ended this member's lock on an offset.
+    fn surely_holds(&self, queue: QueueId, offset: i64, member: &str, arrival: &Arrival) -> bool {
+        let period = self.queues.queues.get(&queue);
+        let last = period.and_then(|it| it.offsets.get(&offset)?.deliveries.values().next_back());
+        period.zip(last).is_some_and(|(period, last)| {
+            let mut earlier = self.queues.requests.effective(queue, offset, last);
+            (&last.member[..], last.node) == (member, arrival.place.node)
+                && last.left_us < arrival.since_us
+                && period.is_adopted_before(last.since_us)
+                && self.history.is_sound_since(last.since_us)
+                && self
+                    .history
+                    .metadata
+                    .has_led(queue.1, arrival.node(), last.since_us)
+                && earlier.all(|it| it.kind == Renew || it.since_us == arrival.since_us)
+                && self.why_lock_ended(queue, offset, last).is_none()
+        })
     }
 
     fn check_confirmed(

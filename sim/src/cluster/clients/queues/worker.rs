@@ -1,5 +1,6 @@
 //! A worker of a share group. During the faults it accepts, releases, rejects, renews, stalls, vanishes and repeats
 //! acknowledgements. Afterwards it accepts everything. A proxy fetches any partition, and gives some records back unseen.
+//! While the cluster is idle, one worker of each group takes records and renews them for a long time, without a fetch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +18,9 @@ use crate::cluster::history::queues::{Held, Member};
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{QueuesPlan, PROXY_PREFIX, UNCLEAN};
+
+/// The length of that job. It outlasts the minute after which a broker unloads a queue that nobody fetches.
+const LONG_JOB_US: u64 = 70_000_000;
 
 /// The acknowledgements of each partition in a request.
 type Partitions = BTreeMap<PartitionId, Vec<AcknowledgementBatch>>;
@@ -41,6 +45,7 @@ pub struct Worker {
     group: &'static str,
     /// The key of this worker's member in its group.
     slot: u64,
+    is_first: bool,
     is_proxy: bool,
     /// The topics that the shared routes leave out.
     private_routes: Routes,
@@ -64,6 +69,7 @@ impl Worker {
             plan,
             group,
             slot: nth.max(1),
+            is_first: nth == 0,
             is_proxy: nth > 1 && nth + plan.proxies >= plan.workers,
             private_routes: Routes::new(),
             member_id: String::new(),
@@ -129,7 +135,9 @@ impl Worker {
         held.retain(|&(id, offset), it| {
             let kind = if it.is_gap {
                 Some(Gap)
-            } else if cx.history.phase == Phase::Chaos && cx.findings.now_us < it.busy_until_us {
+            } else if matches!(cx.history.phase, Phase::Chaos | Phase::Idle)
+                && cx.findings.now_us < it.busy_until_us
+            {
                 may_renew.then_some(Renew)
             } else {
                 cx.draw.pick(&kinds)
@@ -225,7 +233,9 @@ impl Worker {
         let holder = cx
             .any_of(held.into_iter())
             .filter(|_| !self.misbehaves(cx, 4));
-        if let Some(node) = holder.filter(|it| !self.sessions.contains(it) || cx.draw.chance(1, 2))
+        let is_idle = cx.history.phase == Phase::Idle;
+        if let Some(node) =
+            holder.filter(|it| is_idle || !self.sessions.contains(it) || cx.draw.chance(1, 2))
         {
             return Some(self.acknowledge(node, cx));
         }
@@ -297,7 +307,10 @@ impl Worker {
                     let key = (partition_id(topic.topic_id, it.index), offset);
                     // A long job needs its lock renewed.
                     let busy_us = u64::from(self.misbehaves(cx, 30)) * 2_500 * self.plan.lock_ms;
-                    let busy_until_us = cx.findings.now_us + busy_us;
+                    let busy_until_us = match cx.history.phase {
+                        Phase::Idle => cx.history.phase_since_us + LONG_JOB_US,
+                        _ => cx.findings.now_us + busy_us,
+                    };
                     self.member(cx).held.insert(
                         key,
                         Held {
@@ -356,6 +369,11 @@ impl Script for Worker {
             .filter(|it| it.leader.0 >= 0)
             .map(|it| (it.id, it))
             .collect();
+    }
+
+    fn works_while_idle(&self, cx: &Context) -> bool {
+        let until_us = cx.history.phase_since_us + LONG_JOB_US;
+        self.is_first && cx.history.phase == Phase::Idle && cx.findings.now_us < until_us
     }
 
     fn takes_new_connection(&mut self) -> bool {
