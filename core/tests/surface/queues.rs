@@ -482,7 +482,15 @@ fn an_added_partition_begins_at_its_log_start() {
 
 #[test]
 fn a_response_has_as_many_records_as_its_fetch_allows() {
-    let broker = &mut broker_with(1, &[], &[]);
+    // The default of `fetch.max.bytes`, and the pool of one of eight shards.
+    let limits = Limits {
+        fetch_max_bytes: 8 << 20,
+        fetch_bytes: Limits::DEFAULT.fetch_bytes / 8,
+        ..Limits::DEFAULT
+    };
+    let broker = &mut Broker::with(&[], limits);
+    broker.create("t", 1, &[]);
+    prepare_group(broker, &[]);
     let batch = broker.batch(&[None; 25], &[0; 20_000]);
     (0..20).for_each(|_| assert_eq!(broker.produce("t", 0, &batch).error, OK));
     let acquired = Worker::join(broker, 1).fetch(broker, 500);

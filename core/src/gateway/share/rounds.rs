@@ -51,8 +51,10 @@ impl Gateway {
 
     /// Reserves memory for a round, and asks its first shard.
     pub fn start_share_round(&mut self, turn: &mut Turn, token: u64) {
-        // A fetch holds its records while its save is committed. So it leaves half of the free memory to the others.
-        let affordable = ROUND_BYTES_MIN.max(self.pools.fetches.spare() / 2);
+        // A fetch holds its records while its save is committed. So it leaves half of the free memory to the others, or
+        // a quarter if it is alone.
+        let (spare, is_alone) = (self.pools.fetches.spare(), self.pools.fetches.held() == 0);
+        let affordable = ROUND_BYTES_MIN.max(spare - spare / if is_alone { 4 } else { 2 });
         let Some((state, _)) = self
             .share_state(token)
             .filter(|it| it.0.round == Round::Waiting)
@@ -63,10 +65,8 @@ impl Gateway {
         shards.add(turn, state.route.iter().flat_map(|it| &it.1).map(|it| it.0));
         let largest_batch = shards.all().iter().map(|it| it.largest_batch).max();
         let limits = &mut state.limits;
-        limits.max_bytes = limits
-            .max_bytes
-            .min(affordable as usize)
-            .min(turn.config.limits.fetch_max_bytes);
+        // The broker's `fetch.max.bytes` would be a worker's rate: clients wait at each idle leader between two responses.
+        limits.max_bytes = limits.max_bytes.min(affordable as usize);
         let reserved = largest_batch.map_or(0, |it| it + limits.max_bytes as u64);
         (state.reserved, state.woken) = (reserved, false);
         self.pools.fetches.take(reserved);
