@@ -84,10 +84,7 @@ impl Storage {
             log.note_producer_early(records, &validated, turn.now.wall_ms);
         }
         let producer_id = validated.header().producer_id;
-        if let Some(first) = self
-            .backlog
-            .take_misdirected_batch(id, producer_id, turn.now.mono)
-        {
+        if let Some(first) = self.misdirected.take_batch(id, producer_id, turn.now.mono) {
             log.refuse_if_never_appended(&first);
         }
         let sequence = log.check_sequence(&validated);
@@ -96,7 +93,7 @@ impl Storage {
             && !planted!(turn, DuplicateNeedsJournalSpace);
         let had_other_leader = leads_others
             || (log.is_shared() && log.has_followed())
-            || self.backlog.was_misdirected(producer_id);
+            || self.misdirected.has_producer(producer_id);
         let is_out_of_order =
             sequence == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
         let is_early = is_early(turn, log, &validated, is_out_of_order, had_other_leader);
@@ -310,7 +307,7 @@ impl Storage {
     /// no other leader can have taken the refused batch.
     pub fn record_misdirected(&mut self, turn: &Turn, producer_id: Option<i64>) {
         if let Some(producer_id) = producer_id.filter(|_| !turn.is_only_node()) {
-            self.backlog.record_misdirected(producer_id);
+            self.misdirected.record_producer(producer_id);
         }
     }
 
@@ -320,9 +317,7 @@ impl Storage {
         if self.replica(id).is_none_or(|it| it.leader_epoch() < 0) {
             let header = parse_header(records).ok().filter(BatchHeader::has_producer);
             if let Some(header) = header.filter(|_| !turn.is_only_node()) {
-                self.backlog.record_misdirected(header.producer_id);
-                self.backlog
-                    .record_misdirected_batch(id, header, turn.now.mono);
+                self.misdirected.record_batch(id, header, turn.now.mono);
             }
         }
     }

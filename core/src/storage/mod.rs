@@ -10,6 +10,7 @@
 //! | Path | Job |
 //! |---|---|
 //! | `append.rs`, `changes.rs` | produced batches; role changes, truncation and the log start |
+//! | `misdirected.rs` | batches that came while another broker led |
 //! | `replicas/` | the hosted replicas, which follow the metadata |
 //! | `journal/` | the journal's file, blocks, flushes and recovery |
 //! | `write_behind/` | jobs that write tails into segments |
@@ -30,6 +31,7 @@ mod compaction;
 mod disk_ops;
 mod journal;
 mod lifecycle;
+mod misdirected;
 mod repair;
 mod replicas;
 mod replication;
@@ -53,6 +55,7 @@ use compaction::Cleaner;
 use disk_ops::{DiskOps, DiskTask};
 use journal::Journal;
 use lifecycle::{Lifecycle, Stage};
+use misdirected::Misdirected;
 use repair::Scrubber;
 use replicas::Replicas;
 use replication::Backlog;
@@ -88,6 +91,7 @@ pub struct Storage {
     cleaner: Cleaner,
     scrubber: Scrubber,
     backlog: Backlog,
+    misdirected: Misdirected,
     reshard: Reshard,
 }
 
@@ -107,6 +111,7 @@ impl Storage {
             cleaner: Cleaner::default(),
             scrubber: Scrubber::new(config, now.mono),
             backlog: Backlog::default(),
+            misdirected: Misdirected::default(),
             reshard: Reshard::default(),
         }
     }
@@ -348,6 +353,7 @@ impl Storage {
             cleaner,
             scrubber,
             backlog: _,
+            misdirected: _,
             reshard,
         } = self;
         // The scrubber also reads on an idle shard.

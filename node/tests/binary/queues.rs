@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use crate::cluster::{consumed, produce};
 use crate::metrics::value;
@@ -82,6 +82,21 @@ fn executing(site: &Site, broker: &Broker, flags: &str, script: &str) -> Command
     )));
     command.args(["--exec", script]).current_dir(&site.0);
     command
+}
+
+/// Starts a worker, and waits until its first job has begun. The job ends once the site has a file `done`.
+fn busy_worker(site: &Site, broker: &Broker, flags: &str) -> Child {
+    let script = "touch began; until [ -e done ]; do sleep 0.05; done";
+    let worker = executing(site, broker, flags, script)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("started");
+    until(
+        || site.0.join("began").exists().to_string(),
+        |it| it == "true",
+    );
+    worker
 }
 
 #[test]
@@ -210,15 +225,7 @@ fn a_stalled_coordinator_costs_a_long_job_no_lock() {
         "group config g share.record.lock.duration.ms=3000 share.heartbeat.interval.ms=100",
     );
     produce(&one, 0..1);
-    let script = "touch began; until [ -e done ]; do sleep 0.05; done";
-    let worker = executing(&site, &one, "-n 1", script)
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("started");
-    until(
-        || site.0.join("began").exists().to_string(),
-        |it| it == "true",
-    );
+    let worker = busy_worker(&site, &one, "-n 1");
     suspend(&two.process);
     // The fencing takes longer than a lock lasts.
     wait_for_output(&one, "cluster members", "fenced");
@@ -234,16 +241,7 @@ fn a_long_job_keeps_its_lock_and_ends_after_a_signal() {
     let site = Site::new("queue-exec-long");
     let broker = with_jobs(&site);
     run(&broker, "group config g share.record.lock.duration.ms=2000");
-    let script = "touch began; until [ -e done ]; do sleep 0.05; done";
-    let worker = executing(&site, &broker, "-n 9", script)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("started");
-    until(
-        || site.0.join("began").exists().to_string(),
-        |it| it == "true",
-    );
+    let worker = busy_worker(&site, &broker, "-n 9");
     send_to(&worker, "-TERM");
     // A later lock of the same duration times out, so the first would have too.
     let mut stalled = executing(&site, &broker, "-n 1", "kill -STOP $PPID")

@@ -22,7 +22,7 @@ use crate::turn::Turn;
 const SHARE_OF_SPARE: u64 = 3;
 /// The only running fetch leaves a quarter of it. Large responses matter: librdkafka pauses for a second when it holds
 /// 100,000 records, so half the size nearly halves its throughput.
-const KEPT_SPARE: u64 = 4;
+pub(in crate::gateway) const KEPT_SPARE: u64 = 4;
 /// From this size on, each shard reads no more than its exact share of a response.
 const LARGE_RESPONSE: usize = 4 << 20;
 

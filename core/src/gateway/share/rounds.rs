@@ -5,6 +5,7 @@
 use super::state::{Round, ShareState};
 use crate::api::{Response, ShareTopicFetched};
 use crate::contract::{Internal, QueueFetch, QueueRequest, ShardMessage};
+use crate::gateway::fetch::rounds::KEPT_SPARE;
 use crate::gateway::fetch::shards::FetchShards;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::gateway::Gateway;
@@ -51,10 +52,10 @@ impl Gateway {
 
     /// Reserves memory for a round, and asks its first shard.
     pub fn start_share_round(&mut self, turn: &mut Turn, token: u64) {
-        // A fetch holds its records while its save is committed. So it leaves half of the free memory to the others, or
-        // a quarter if it is alone.
+        // A fetch holds its records while its save is committed. So it leaves half of the free memory to the others. If
+        // it is alone, it leaves as much as a plain fetch.
         let (spare, is_alone) = (self.pools.fetches.spare(), self.pools.fetches.held() == 0);
-        let affordable = ROUND_BYTES_MIN.max(spare - spare / if is_alone { 4 } else { 2 });
+        let affordable = ROUND_BYTES_MIN.max(spare - spare / if is_alone { KEPT_SPARE } else { 2 });
         let Some((state, _)) = self
             .share_state(token)
             .filter(|it| it.0.round == Round::Waiting)

@@ -8,20 +8,16 @@ mod progress;
 pub use follower::{FetchedBatches, Stall};
 pub(crate) use progress::ReplicaUpdate;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use crate::batch::BatchHeader;
 use crate::config::Config;
 use crate::dense::{DenseMap, PartitionSet};
 use crate::ids::PartitionId;
-use crate::limits::PRODUCERS_MAX;
 use crate::time::Instant;
 
 /// The shortest interval at which an idle journal copies a partition's uncommitted batches to its head. This needs no
 /// timer, because heartbeats wake the shard.
 const CARRIED_EVERY_MS: u64 = 100;
-/// Clients give a batch up after this time (`delivery.timeout.ms`).
-const DELIVERY_TIMEOUT_MS: u64 = 120_000;
 
 /// The changes that the other brokers have not learned or fetched yet. The records of an only replica do not count.
 #[derive(Clone, Debug, Default)]
@@ -32,10 +28,6 @@ pub struct Backlog {
     all_bytes: u64,
     /// When each tail was carried forward, since the last new frame was staged.
     carried: BTreeMap<PartitionId, Instant>,
-    /// Producers that have sent a batch while this broker did not lead its partition.
-    misdirected: BTreeSet<i64>,
-    /// The first such batch of each producer and partition, and when it is forgotten.
-    misdirected_batches: BTreeMap<(i64, PartitionId), (BatchHeader, Instant)>,
 }
 
 impl Backlog {
@@ -67,42 +59,6 @@ impl Backlog {
 
     pub fn carried(&mut self, id: PartitionId, now: Instant) {
         self.carried.insert(id, now);
-    }
-
-    pub fn record_misdirected(&mut self, producer_id: i64) {
-        self.misdirected.insert(producer_id);
-        if self.misdirected.len() > PRODUCERS_MAX {
-            self.misdirected.pop_first();
-        }
-    }
-
-    pub fn was_misdirected(&self, producer_id: i64) -> bool {
-        self.misdirected.contains(&producer_id)
-    }
-
-    /// Remembers a batch whose successors may wait in a socket until this broker leads.
-    pub fn record_misdirected_batch(&mut self, id: PartitionId, header: BatchHeader, now: Instant) {
-        let (all, new) = (
-            &mut self.misdirected_batches,
-            (header, now.plus_millis(DELIVERY_TIMEOUT_MS)),
-        );
-        let first = all.entry((header.producer_id, id)).or_insert(new);
-        if first.1 <= now {
-            *first = new;
-        }
-        if all.len() > PRODUCERS_MAX {
-            all.pop_first();
-        }
-    }
-
-    pub fn take_misdirected_batch(
-        &mut self,
-        id: PartitionId,
-        producer_id: i64,
-        now: Instant,
-    ) -> Option<BatchHeader> {
-        let (header, until) = self.misdirected_batches.remove(&(producer_id, id))?;
-        (now < until).then_some(header)
     }
 
     pub fn has_changed(&self) -> bool {

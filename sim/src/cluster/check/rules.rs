@@ -106,7 +106,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("queue-durable", "Each delivery and each confirmed accept or reject is in a committed value of its queue."),
     ("queue-lock", "A lock ends only by its holder's acknowledgement, with its session, or after the whole lock time."),
     ("queue-lost", "An offset is done only if its holder has finished it, its last delivered attempt has ended, or it has no record. One that is given up has its dead letter, or is reported."),
-    ("queue-repeat", "A leader confirms the repeat of an acknowledgement that it has confirmed."),
+    ("queue-repeat", "A leader confirms the repeat of an acknowledgement that it has confirmed within the last minute."),
     ("queue-stuck", "After the faults every queue drains, and no fetch stays parked beside a record that it could take."),
     ("quota", "A client's bytes stay within the rate and the burst of its quota."),
     ("recovery", "A recovered cluster has all that its survivors had committed, and admits no lost directory."),

@@ -195,7 +195,7 @@ const QUEUE_FLOORS: &[(&str, u64)] = &[
 /// The floors of 160 seeds with queues, for their rare events.
 const RARE_IN_QUEUES: &[(&str, u64)] = &[
     ("lock-extended", 2),
-    ("lock-held-for-a-minute", 1),
+    ("lock-renewed-after-a-minute", 1),
     ("queue-after-unclean-election", 1),
 ];
 /// The APIs that need no right.

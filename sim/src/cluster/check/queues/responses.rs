@@ -135,7 +135,8 @@ impl World {
                     {
                         it.locked_us = it.locked_us.max(arrival.since_us);
                         let is_long = it.locked_us - it.left_us > 60_000_000;
-                        self.findings.count_if("lock-held-for-a-minute", is_long);
+                        self.findings
+                            .count_if("lock-renewed-after-a-minute", is_long);
                     }
                 }
                 _ => self.check_confirmed(queue, offset, member, kind)?,

@@ -19,8 +19,14 @@ use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{QueuesPlan, PROXY_PREFIX, UNCLEAN};
 
-/// The length of that job. It outlasts the minute after which a broker unloads a queue that nobody fetches.
+/// The length of the job that a worker takes while the cluster is idle. The job outlasts the minute after which a broker
+/// unloads a queue that nobody fetches.
 const LONG_JOB_US: u64 = 70_000_000;
+
+/// Returns the time at which the long job ends, if the cluster is idle.
+fn long_job_end_us(cx: &Context) -> Option<u64> {
+    (cx.history.phase == Phase::Idle).then_some(cx.history.phase_since_us + LONG_JOB_US)
+}
 
 /// The acknowledgements of each partition in a request.
 type Partitions = BTreeMap<PartitionId, Vec<AcknowledgementBatch>>;
@@ -307,10 +313,7 @@ impl Worker {
                     let key = (partition_id(topic.topic_id, it.index), offset);
                     // A long job needs its lock renewed.
                     let busy_us = u64::from(self.misbehaves(cx, 30)) * 2_500 * self.plan.lock_ms;
-                    let busy_until_us = match cx.history.phase {
-                        Phase::Idle => cx.history.phase_since_us + LONG_JOB_US,
-                        _ => cx.findings.now_us + busy_us,
-                    };
+                    let busy_until_us = long_job_end_us(cx).unwrap_or(cx.findings.now_us + busy_us);
                     self.member(cx).held.insert(
                         key,
                         Held {
@@ -372,8 +375,7 @@ impl Script for Worker {
     }
 
     fn works_while_idle(&self, cx: &Context) -> bool {
-        let until_us = cx.history.phase_since_us + LONG_JOB_US;
-        self.is_first && cx.history.phase == Phase::Idle && cx.findings.now_us < until_us
+        self.is_first && long_job_end_us(cx).is_some_and(|it| cx.findings.now_us < it)
     }
 
     fn takes_new_connection(&mut self) -> bool {
