@@ -222,6 +222,12 @@ impl Member {
         turn.is_only_node() && self.status_recipients(turn).is_empty()
     }
 
+    /// Whether this node is registered and is the whole cluster. It then stops without giving up its leaderships: no
+    /// broker could take them, and on a full disk its next start would have no space to elect it again.
+    pub fn is_registered_alone(&self, turn: &Turn) -> bool {
+        self.is_registered() && self.is_only_node(turn)
+    }
+
     fn leads(&self) -> bool {
         self.state.leader == Some(self.state.me)
     }
@@ -390,7 +396,7 @@ impl Member {
     /// Announces the shutdown, so that the other nodes need not wait for a timeout. A cluster's only node stays the
     /// controller, and decides the requests that it has accepted.
     pub fn leave(&mut self, turn: &mut Turn) {
-        if self.is_registered() && self.is_only_node(turn) {
+        if self.is_registered_alone(turn) {
             return;
         }
         self.stage = Stage::Left;

@@ -69,11 +69,11 @@ impl Shard {
             Input::Peer(datagram) => self.receive_datagram(now, *datagram, out),
             Input::PeerLost(node) => self.metadata.member.iter_mut().for_each(|it| it.lose(node)),
             Input::HandOver => match &mut self.metadata.member {
-                Some(member) => {
+                Some(member) if !member.is_registered_alone(turn) => {
                     turn.broadcast(&ShardMessage::HandingOver);
                     member.hand_over(turn)
                 }
-                None => out.notes.push(ShardEvent::HandedOver),
+                _ => out.notes.push(ShardEvent::HandedOver),
             },
             Input::Shutdown => {
                 self.stopping.request();
