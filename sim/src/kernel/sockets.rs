@@ -31,9 +31,9 @@ pub trait Sockets: Host {
         self.parts().machine.links.get_mut(&conn)
     }
 
-    /// Sends a client's bytes towards the broker.
+    /// Sends a client's bytes towards the broker. A client that has not seen a reset yet sends them in vain.
     fn put_on_link(&mut self, conn: ConnId, bytes: &[u8]) {
-        let Some(link) = self.link(conn).filter(|link| !link.dead[0]) else {
+        let Some(link) = self.link(conn).filter(|it| !it.dead[0] && !it.closed) else {
             return;
         };
         link.to_server.extend_from_slice(bytes);
