@@ -11,7 +11,7 @@ from api import PARTITIONS, TOPIC, call, succeed
 from harness.process import wait_until
 from schemathesis import Case, HookContext, Response
 from schemathesis.core.failures import AcceptedNegativeData, Failure
-from schemathesis.openapi.checks import RejectedPositiveData, UseAfterFree
+from schemathesis.openapi.checks import EnsureResourceAvailability, RejectedPositiveData, UseAfterFree
 
 ADDRESS = os.environ["HTTP_ADDRESS"]
 CLUSTER = succeed(ADDRESS, "GET", "/v3/clusters")["data"][0]["cluster_id"]
@@ -179,6 +179,9 @@ def filter_failure(context: HookContext, failure: Failure, case: Case, response:
     if isinstance(failure, AcceptedNegativeData) and response.status_code == 207:
         # A batch refuses an invalid entry in its list of failures, and not by its status.
         return not response.json()["failures"]
+    if isinstance(failure, EnsureResourceAvailability) and operation_id(case) == "alterTopicConfigs":
+        # The topic exists. As in Confluent's proxy, the 404 is about a config that the body names.
+        return " has no config " not in response.json()["message"]
     # DELETE on the ACLs takes a filter, so their list remains. after_call checks that the matching ones are gone.
     # DELETE on a config restores its default.
     remains = operation_id(case) == "listAcls" or operation_id(case).endswith("TopicConfig")
