@@ -21,6 +21,7 @@ use crate::cluster::scenario::workload::UNCLEAN;
 pub struct Rescuer {
     /// The operator's partitions from the last Metadata response, including those without a leader.
     partitions: Vec<Route>,
+    has_metadata: bool,
     route: Route,
     /// The request that follows from the last response.
     next: Option<Outgoing>,
@@ -184,9 +185,14 @@ impl Script for Rescuer {
         self.partitions = topics
             .flat_map(|topic| topic.partitions.iter().map(|it| Route::of(topic, it)))
             .collect();
+        self.has_metadata = true;
     }
 
     fn is_done(&self, phase: Phase) -> bool {
+        // After a recovery most nodes are down, so the first response may take long.
+        if self.has_all_partitions && !self.has_metadata {
+            return false;
+        }
         self.partitions.iter().all(|it| match phase {
             Phase::Chaos => it.leader.0 >= 0,
             Phase::Reading => self.clean.contains(&it.id),

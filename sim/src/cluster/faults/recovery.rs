@@ -3,15 +3,18 @@
 //! Records that no survivor knew to be committed may be lost. All others must stay, and the cluster must work again.
 
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::{decode_records, Record};
 use seedlog_core::metadata::METADATA;
 use seedlog_core::shard::Takeover;
 use seedlog_core::shard::LOCAL_STORE;
 
 use super::damaged_files::log_of;
 use crate::choices::Choices;
+use crate::cluster::check::audit::stored_bytes;
 use crate::cluster::check::monitor::partitions_of;
 use crate::cluster::check::restart::Restarted;
 use crate::cluster::clients::Client;
+use crate::cluster::history::batches_of;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::world::node::Node;
@@ -28,6 +31,19 @@ fn metadata_end(restarted: &Restarted) -> Option<(i32, i64)> {
     restarted
         .replica(METADATA)
         .map(|it| (it.log().last_epoch(), it.log().end()))
+}
+
+/// Whether the metadata log has the last record of the snapshot with which it starts. A follower on a full disk may have
+/// only a part, and `seedlog recover` refuses such a node.
+fn has_whole_snapshot(restarted: &Restarted) -> bool {
+    let Some(log) = restarted.replica(METADATA).map(|it| it.log()) else {
+        return false;
+    };
+    let batches = batches_of(&stored_bytes(log, &restarted.disk)).unwrap_or_default();
+    let records = batches.into_iter().flat_map(|it| it.1);
+    let values = records.filter(|it| it.offset >= log.start());
+    let mut records = values.filter_map(|it| decode_records(it.value?)).flatten();
+    records.any(|it| matches!(it, Record::Controller(_)))
 }
 
 impl World {
@@ -92,6 +108,7 @@ impl World {
             .iter()
             .map(|it| (*it, self.restart_on(*it, disks[*it].clone())));
         let longest = restarted.max_by_key(|(_, it)| metadata_end(it));
+        let longest = longest.filter(|(_, it)| has_whole_snapshot(it));
         let taken = longest.and_then(|(first, restarted)| {
             let others = survivors.iter().filter(|it| **it != first);
             let keep = Vec::from_iter(others.map(|it| self.nodes[*it].id));
