@@ -47,13 +47,19 @@ impl World {
         self.keeps_foreign_segments()
     }
 
-    /// Records a compacted segment that a start may set aside, because the start has its records only in the journal.
-    /// The broker cannot distinguish such a segment from one that an older journal never listed.
+    /// Records a segment that a start may set aside, because the broker cannot distinguish it from one that an older
+    /// journal never listed. It is compacted, and the start has its records only in the journal. Or a scan of its
+    /// directory has failed, and the log start has passed the batches to compare it with since.
     pub fn note_rename(&mut self, node: usize, from: &str, to: &str) {
         let dir = dir_of(from);
         let base = base_of(from);
+        let has_failed = self.damage.failed_scans.contains(&(node, dir.into()));
+        let is_unprovable = |log: &Log| {
+            (is_compacted(from) && base >= Some(log.tail_start()))
+                || (has_failed && base < Some(log.start()))
+        };
         let mut logs = self.nodes[node].replicas().map(|it| it.log());
-        if is_compacted(from) && logs.any(|it| it.dir() == dir && base >= Some(it.tail_start())) {
+        if logs.any(|it| it.dir() == dir && is_unprovable(it)) {
             self.damage.of_unlisted.insert((node, to.into()));
         }
     }

@@ -219,6 +219,8 @@ pub struct Damage {
     pub refused: BTreeSet<(usize, String)>,
     /// The compacted segments whose records a start has only in its journal, by node and new path.
     pub of_unlisted: BTreeSet<(usize, String)>,
+    /// The directories whose listing has failed, by node.
+    pub failed_scans: BTreeSet<(usize, String)>,
     /// The foreign segments that a fault has placed, by node and path.
     pub foreign: BTreeMap<(usize, String), Bytes>,
     /// The files that were damaged, or whose reads or writes a fault has spoilt, by node and incarnation.

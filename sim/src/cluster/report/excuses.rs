@@ -37,7 +37,7 @@ excuses! {
     UnsyncedGeneration = "unsynced-generation", DeleteOffsetsOfSubscribedTopic,
         "No record holds a classic group's subscriptions during a rebalance, so its offsets may be removed then.";
     SetAside = "set-aside", FailedPassLeavesFiles,
-        "A start sets aside a file that it cannot tell from a foreign segment, after damage or a torn write.";
+        "A start sets aside a file that it cannot tell from a foreign segment, after damage, a torn write or a failed scan.";
     LateWrite = "late-write-joined", BatchOpensWithoutGrant,
         "An unacknowledged write may join a later transaction of its epoch: a held v1 request, or a TxnOffsetCommit that then aborts.";
     LateEnd = "late-end-taken", EndTxnFromAnyConnection,

@@ -205,6 +205,9 @@ impl World {
         if !node.disk.fired.is_empty() {
             self.damage.strike_file(place, path);
         }
+        if error == Some(&DiskError::Io) && matches!(request, DiskRequest::List { .. }) {
+            self.damage.failed_scans.insert((place.node, path.into()));
+        }
         // A full disk stops writes, but must not halt a broker that has started.
         let is_survivable = error == Some(&DiskError::NoSpace)
             && path.starts_with("journal/")
