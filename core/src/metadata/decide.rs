@@ -7,7 +7,8 @@ use super::config_checks::{check_level, check_topic, entries, Set};
 use super::describe::of_topic;
 use super::placement::{check_placeable, has_leader, is_assignment, place};
 use super::space::{
-    check_name, doubled, invalid_config, invalid_request, split, Budget, Refusal, Space,
+    check_name, doubled, invalid_config, invalid_request, own_record_bytes, split, Budget, Refusal,
+    Space, PARTITIONS_BYTES,
 };
 use crate::api::*;
 use crate::config::Config;
@@ -191,6 +192,29 @@ fn factor_in(image: &Image, topic: Uuid) -> usize {
     image
         .partition(PartitionId { topic, index: 0 })
         .map_or(1, |it| it.final_replicas().len().max(1))
+}
+
+/// Returns about the most journal space that a request needs for new topics and partitions.
+pub(crate) fn creation_bytes(image: &Image, config: &Config, request: &Request) -> u64 {
+    let (mut partitions, mut bytes) = (0, 0);
+    match request {
+        Request::CreateTopics(request) => {
+            for topic in &request.topics {
+                let configs = topic.configs.iter();
+                let configs =
+                    configs.map(|it| 8 + it.name.len() + it.value.as_ref().map_or(0, String::len));
+                partitions += wanted_partitions(config, topic);
+                bytes += PARTITIONS_BYTES
+                    + ConfigEntry::bytes(&topic.name, &[])
+                    + configs.sum::<usize>() as u64;
+            }
+        }
+        Request::CreatePartitions(request) => {
+            partitions = request.topics.iter().map(|it| it.total.max(0) as u64).sum();
+        }
+        _ => {}
+    }
+    bytes + partitions.min(ADDED_MAX) * own_record_bytes(image, config)
 }
 
 /// Returns the number of partitions that a new topic requests, whether the topic is valid or not.

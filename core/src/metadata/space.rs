@@ -65,7 +65,7 @@ fn partitions_max_in(image: &Image, config: &Config) -> u64 {
 }
 
 /// Returns the bytes that each partition adds to the metadata. On a single node a topic's partitions share one record.
-fn own_record_bytes(image: &Image, config: &Config) -> u64 {
+pub(super) fn own_record_bytes(image: &Image, config: &Config) -> u64 {
     if image.is_only_node(config) {
         0
     } else {

@@ -162,6 +162,10 @@ impl Controlling {
         }
     }
 
+    pub fn waiting_request(&self) -> Option<Request> {
+        self.incoming.peek()
+    }
+
     /// Returns the next command for the metadata ledger, with the caller that waits for its response.
     pub fn next_command(&mut self, view: &View, space: Space) -> Option<(Option<Caller>, Command)> {
         let most = brokers::changes_in(view.turn.config, space);

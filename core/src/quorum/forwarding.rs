@@ -303,6 +303,10 @@ impl Outgoing {
     }
 }
 
+fn request_in(message: &Forwarded) -> Option<Request> {
+    Request::read(message.key, &mut reader(message)?).ok()
+}
+
 /// The forwarded requests that the controller has received.
 #[derive(Clone, Debug, Default)]
 pub struct Incoming {
@@ -333,12 +337,16 @@ impl Incoming {
         };
     }
 
+    /// Returns the request that [`Incoming::next_request`] would take.
+    pub fn peek(&self) -> Option<Request> {
+        self.waiting.iter().find_map(|it| request_in(&it.1))
+    }
+
     /// Takes the next request to decide, with its number and its client's identity.
     pub fn next_request(&mut self) -> Option<(u64, Identity, Request)> {
         loop {
             let (from, mut message) = self.waiting.pop_front()?;
-            let request =
-                reader(&message).and_then(|mut it| Request::read(message.key, &mut it).ok());
+            let request = request_in(&message);
             self.waiting_bytes -= size_of::<Forwarded>() + std::mem::take(&mut message.body).len();
             if let Some(request) = request {
                 self.numbers += 1;

@@ -690,6 +690,11 @@ impl Member {
             .reply(turn, self.state.me, caller.token, offset, response);
     }
 
+    /// Returns the forwarded request that this controller decides next.
+    pub fn waiting_request(&self) -> Option<Request> {
+        self.controlling.waiting_request()
+    }
+
     /// Returns this controller's next command, with the caller that waits for it. `image` includes uncommitted records.
     ///
     /// Without `space`, it returns only the start of a cluster's only node, because no other node could delete a topic.

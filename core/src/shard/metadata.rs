@@ -9,7 +9,7 @@ use crate::gateway::Gateway;
 use crate::ids::Caller;
 use crate::image::Image;
 use crate::ledger::{Event, Following, Ledgers, Preview, Proposal};
-use crate::metadata::{Command, Controller, Publisher, METADATA};
+use crate::metadata::{creation_bytes, Command, Controller, Publisher, METADATA};
 use crate::partition::Replica;
 use crate::principal::Identity;
 use crate::quorum::Member;
@@ -137,6 +137,11 @@ impl MetadataShard {
     pub fn run_commands(&mut self, turn: &mut Turn, storage: &mut Storage) {
         while let (Some(member), Some(image)) = (&mut self.member, self.controller.hard(METADATA)) {
             let bytes = storage.admin_space(false);
+            let waiting = bytes.and_then(|_| member.waiting_request());
+            let wanted = waiting.map(|it| creation_bytes(image, turn.config, &it));
+            if wanted.is_some_and(|it| storage.grows_for_admin(turn, it)) {
+                break;
+            }
             match member.next_command(turn, image, bytes.map(|it| self.publisher.space(it))) {
                 Some((caller, command)) => self.command(turn, storage, caller, command),
                 None => break,
@@ -168,6 +173,9 @@ impl MetadataShard {
         let bytes = storage.admin_space(false).unwrap_or(0);
         let space = self.publisher.space(bytes);
         let image = self.controller.hard(METADATA);
+        // A forwarded request can wait.
+        let image = image
+            .filter(|it| !storage.grows_for_admin(turn, creation_bytes(it, turn.config, request)));
         match image.and_then(|it| member.own_command(turn, it, space, client, request)) {
             Some(command) => self.command(turn, storage, Some(caller), command),
             None => member.forward(turn, caller, client, request),

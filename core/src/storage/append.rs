@@ -344,6 +344,16 @@ impl Storage {
     pub fn admin_space(&self, frees_space: bool) -> Option<u64> {
         self.journal.admin_space(frees_space)
     }
+
+    /// Grows a journal that is too small for `bytes` of an admin request. Returns whether the request should wait for
+    /// that. The journal of a quiet cluster would never grow by itself, so every retry would be refused.
+    pub(crate) fn grows_for_admin(&mut self, turn: &mut Turn, bytes: u64) -> bool {
+        let is_short = self.admin_space(false).is_some_and(|it| it < bytes);
+        if is_short {
+            self.grow(turn);
+        }
+        is_short && self.journal.is_growing()
+    }
 }
 
 /// Why a batch that is appended now could not be committed.
