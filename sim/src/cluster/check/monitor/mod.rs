@@ -44,6 +44,8 @@ pub struct Monitor {
     pub deleted_us: BTreeMap<(usize, String), (u64, u32)>,
     /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not tracked.
     pub lossy: BTreeSet<PartitionId>,
+    /// The leader epochs that a replica of such a partition has had, each with its first offset.
+    pub lossy_epochs: BTreeSet<(PartitionId, i32, i64)>,
     /// The offset of each shard's image, by node, incarnation and shard.
     applied: BTreeMap<(usize, u64, usize), i64>,
     /// The current directory id of each node.
@@ -230,6 +232,7 @@ impl Monitor {
         for replica in replicas_of(shard) {
             let id = replica.log().id();
             let offsets = ReplicaOffsets::of(replica, place.life);
+            self.note_lossy_epoch(id, offsets);
             if !self.has_changed(place, shard, id, offsets) {
                 continue;
             }
@@ -283,6 +286,12 @@ impl Monitor {
                 let partitions = with.topics()[id].partitions();
                 ((node, name.clone()), (now_us, partitions))
             }));
+        }
+    }
+
+    fn note_lossy_epoch(&mut self, id: PartitionId, offsets: ReplicaOffsets) {
+        if let Some((epoch, start)) = offsets.last_epoch.filter(|_| self.lossy.contains(&id)) {
+            self.lossy_epochs.insert((id, epoch, start));
         }
     }
 

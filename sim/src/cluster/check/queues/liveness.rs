@@ -1,6 +1,7 @@
 //! Checks that queues deliver while they can, and that they drain in the end.
 
 use seedlog_core::api::*;
+use seedlog_core::batch::BatchHeader;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
@@ -171,11 +172,18 @@ impl World {
             .filter(|it| it.starts > 0)
             .and(values.first());
         let first = skipped.map_or(0, |(_, it)| it.start());
+        // The old leader has never committed these, and has brought them back. No reader can tell where they begin.
+        let was_replaced = |it: &BatchHeader| {
+            let mut epochs = self.monitor.lossy_epochs.iter();
+            epochs.any(|&(of, epoch, start)| {
+                of == id && epoch > it.leader_epoch && start <= it.base_offset
+            })
+        };
         for header in self
             .history
             .unclean_log
             .iter()
-            .filter(|it| !it.is_control() && it.base_offset >= first)
+            .filter(|it| !it.is_control() && it.base_offset >= first && !was_replaced(it))
         {
             require!(
                 self.queues.delivered_in_epoch.contains(&(
