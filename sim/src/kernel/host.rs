@@ -21,6 +21,10 @@ pub struct Parts<'a> {
 
 /// A world as one of its machines sees it during one event.
 pub trait Host: Sized {
+    /// After this wait for memory, a connection goes before those that have waited less. A real broker always takes
+    /// them in that order, but the core must not depend on it.
+    const LONG_WAIT_US: u64 = u64::MAX;
+
     fn machine(&self) -> &Machine;
     fn parts(&mut self) -> Parts<'_>;
     fn now_us(&self) -> u64;

@@ -68,6 +68,8 @@ pub struct Link {
     pub reported_whole: bool,
     /// Whether the next request waits for memory in its pool.
     pub blocked: bool,
+    /// The time at which `blocked` was last set.
+    pub blocked_us: u64,
     /// Whether the broker has stopped reading because the shard has no budget for more bytes.
     pub starved: bool,
     /// The time at which `starved` was last seen set.
@@ -97,6 +99,7 @@ impl Link {
             reported_bytes: 0,
             reported_whole: false,
             blocked: false,
+            blocked_us: 0,
             starved: false,
             starved_us: 0,
             dead: [false; 2],

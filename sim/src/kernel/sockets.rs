@@ -72,8 +72,19 @@ pub trait Sockets: Host {
         let waits = |link: &Link| {
             link.shard == shard && (!link.arrived.is_empty() || link.server.has_frame())
         };
-        let links = self.machine().links.iter();
-        for conn in Vec::from_iter(links.filter(|it| waits(it.1)).map(|it| *it.0)) {
+        let now_us = self.now_us();
+        let rank = |link: &Link| {
+            let is_overdue = link.blocked && now_us - link.blocked_us >= Self::LONG_WAIT_US;
+            if is_overdue {
+                link.blocked_us
+            } else {
+                now_us
+            }
+        };
+        let links = self.machine().links.iter().filter(|it| waits(it.1));
+        let mut waiting = Vec::from_iter(links.map(|(conn, link)| (rank(link), *conn)));
+        waiting.sort_unstable();
+        for (_, conn) in waiting {
             poll(self, conn);
         }
     }
@@ -280,7 +291,7 @@ fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
 
 /// Decodes the requests for which there is memory. Returns true if no complete request is left.
 fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
-    let is_stopping = host.machine().stopping_since.is_some();
+    let (is_stopping, now_us) = (host.machine().stopping_since.is_some(), host.now_us());
     loop {
         let link = host.link(conn)?;
         let Some(waiting) = link.server.waiting() else {
@@ -292,6 +303,7 @@ fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
         let was_blocked = std::mem::replace(&mut link.blocked, is_blocked);
         if is_blocked {
             if !was_blocked {
+                link.blocked_us = now_us;
                 host.count("paused-by-appetite");
             }
             return Some(false);

@@ -38,6 +38,8 @@ impl NodeHost<'_> {
 }
 
 impl Host for NodeHost<'_> {
+    const LONG_WAIT_US: u64 = 100_000;
+
     fn machine(&self) -> &Machine {
         &self.world.nodes[self.node]
     }
