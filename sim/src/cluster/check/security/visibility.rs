@@ -55,6 +55,11 @@ impl Visibility {
             _ if exchange.refusal().is_none() => return Ok(()),
             // These responses carry the coordinator's state beside the refusal.
             Response::OffsetFetch(_) | Response::OffsetDelete(_) => return Ok(()),
+            Response::DescribeShareGroupOffsets(it) => {
+                for group in it.groups.iter_mut().filter(|it| !it.topics.is_empty()) {
+                    (group.error, group.error_message) = Default::default();
+                }
+            }
             Response::Produce(it) => it.throttle_time_ms = 0,
             Response::Fetch(it) => it.throttle_time_ms = 0,
             _ => {}
