@@ -173,9 +173,11 @@ impl MetadataShard {
         let bytes = storage.admin_space(false).unwrap_or(0);
         let space = self.publisher.space(bytes);
         let image = self.controller.hard(METADATA);
-        // A forwarded request can wait.
-        let image = image
-            .filter(|it| !storage.grows_for_admin(turn, creation_bytes(it, turn.config, request)));
+        // Only a forwarded request can wait, and a cluster's only node sends no datagram. Its client must retry.
+        let image = image.filter(|it| {
+            let grows = storage.grows_for_admin(turn, creation_bytes(it, turn.config, request));
+            !grows || it.is_only_node(turn.config)
+        });
         match image.and_then(|it| member.own_command(turn, it, space, client, request)) {
             Some(command) => self.command(turn, storage, Some(caller), command),
             None => member.forward(turn, caller, client, request),
