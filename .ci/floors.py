@@ -10,7 +10,7 @@ from pathlib import Path
 # A crate must pass at least so many tests, so that none drop out unseen.
 FLOORS = {
     "base": 45,
-    "chaos": 7,
+    "chaos": 10,
     "cli": 48,
     "client": 17,
     "core": 620,

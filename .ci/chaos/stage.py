@@ -7,6 +7,7 @@ import statistics
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,7 +24,7 @@ TOOLS = ROOT / "target/chaos"
 CLASS_PATH = f"{TOOLS}/classes:{TOOLS}/jars/chaos/*"
 PAGE = "docs/testing.md"
 # The runs mostly wait.
-SIDE_BY_SIDE = 4
+SIDE_BY_SIDE = int(os.environ.get("SIDE_BY_SIDE", 4))
 SEEDS_MAX = 5
 
 TOPIC = ["--topic", "orders partitions=3"]
@@ -61,13 +62,81 @@ MISTAKES = [
     Mistake("reads_aborted_records", TOPIC, "warning", "settings", "aborted"),
 ]
 
+
+@dataclass(frozen=True)
+class Pair:
+    """A service with one mistake, which has a correct twin."""
+
+    client: str
+    name: str
+    flags: list[str]
+    kind: str
+    # The finding must have these words.
+    words: str
+
+
+def expect(expectation: str, feed: str = "orders") -> list[str]:
+    return ["--feed", feed, "--expect", expectation]
+
+
+def query(table: str) -> list[str]:
+    return ["--query", f'{table}=sqlite3 "$SEEDLOG_STATE_DIR/shop.db" "select id from {table}"']
+
+
+AT_LEAST_ONCE = expect("copy orders invoices by key")
+ONCE = expect("copy orders invoices by key once")
+PAIRS = [
+    Pair("Java", "accepts_before_its_threads_finish",
+         [*AT_LEAST_ONCE, "--group", "billing share.auto.offset.reset=earliest"], "copy", "accepted these records"),
+    Pair("KafkaJS", "does_not_await_its_sends", AT_LEAST_ONCE, "copy", "killed before it had written"),
+    Pair("Python", "marks_its_outbox_early", [*expect("copy outbox invoices by key"), *query("outbox")], "copy",
+         "Mark a row as sent only after"),
+    Pair("Java", "commits_offsets_after_the_transaction", ONCE, "copy", "offsets in one transaction"),
+    Pair("Python", "buffers_behind_auto_commit", AT_LEAST_ONCE, "copy", "Turn auto-commit off"),
+    Pair("Python", "auto_commits_unawaited_sends", AT_LEAST_ONCE, "copy", "Turn auto-commit off"),
+    Pair("Python", "aborts_without_a_rewind", ONCE, "copy", "After an abort, seek"),
+    Pair("Python", "commits_before_it_stores", [*AT_LEAST_ONCE, *query("invoices")], "copy", "database's transaction"),
+    Pair("Python", "stores_without_a_unique_key", [*ONCE, *query("invoices")], "copy", "a unique key"),
+    Pair("Java", "drops_its_buffer_at_a_rebalance", AT_LEAST_ONCE, "copy", "lost in a rebalance"),
+    Pair("Java", "commits_as_a_zombie", [*ONCE, "--instances", "2"], "copy", "repeated in invoices"),
+    Pair("Go", "commits_at_shutdown_without_its_output", AT_LEAST_ONCE, "copy", "obeyed SIGTERM"),
+    Pair("Go", "commits_a_transaction_after_a_failed_send", ONCE, "copy", "in which a send has failed"),
+    Pair("Go", "handles_one_key_in_parallel", expect("order orders invoices by value", "orders keys=10"), "order",
+         "out of order"),
+]
+PAIR_COMMANDS = {
+    "Java": java(CLASS_PATH, "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "Pairs"),
+    "KafkaJS": ["node", "--no-warnings", str(HERE / "pairs.js")],
+    "Python": [sys.executable, str(HERE / "pairs.py")],
+    "Go": [str(TOOLS / "pairs")],
+}
+
 UNUSUAL = {
     "is_slow_and_has_not_committed_yet": "duration 3s\nfeed orders",
     "waits_behind_an_open_transaction": "duration 3s\nfeed orders",
     "writes_late_from_an_outbox": "duration 2s\nfeed orders\nexpect copy orders invoices by key once",
     "repeats_its_work_with_the_same_timestamps": "topic orders\non produce 3 crash app for 1ms",
     "commits_every_200_records": "duration 3s\nfeed orders",
+    "rebalances_cooperatively": "duration 8s\ntopic orders partitions=2\nfeed orders\non commit 1 rebalance billing",
+    # Its moments are done long before that fault.
+    "only_produces": "duration up to 2m\nat 40s crash n0 for 1s",
 }
+
+
+# Its child would live as long as the cluster.
+FORKING_TEST = """
+import multiprocessing, socket, time
+
+
+def wait_for_the_end(address):
+    host, port = address.split(":")
+    while socket.socket().connect_ex((host, int(port))) == 0:
+        time.sleep(0.1)
+
+
+def test_forks(cluster):
+    multiprocessing.get_context("fork").Process(target=wait_for_the_end, args=[cluster.bootstrap.split(",")[0]]).start()
+"""
 
 
 def seeded(seed: int) -> list[str]:
@@ -114,6 +183,45 @@ def catch(binary: str, folder: Path, mistake: Mistake) -> None:
 def faulty(binary: str, folder: Path) -> None:
     with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
         list(pool.map(lambda it: catch(binary, folder, it), MISTAKES))
+
+
+def run_pairs(
+    binary: str, folder: Path, form: str, judge: Callable[[Pair, dict[str, Any]], bool], seeds_max: int
+) -> None:
+    """Runs one form of each service with the manual's first command. Only after a miss does it try further seeds."""
+    def run(pair: Pair, nth: int) -> str:
+        """Returns what is wrong."""
+        command = [*PAIR_COMMANDS[pair.client], pair.name, form]
+        for seed in range(seeds_max):
+            name = f"{pair.name}-{form}-{nth}-{seed}"
+            seeding = ["--seed", str(seed + first + nth)] if seed or first else []
+            report = chaos(binary, folder / name, ["--up-to", "2m", *seeding, *pair.flags], command)
+            if judge(pair, report):
+                kinds, fewest = report["kinds"] or "no finding", min(report["moments"].values())
+                held(f"{name}: {kinds} after {report['seconds']:.0f} s, {fewest} or more tries")
+                return ""
+            kept = shutil.copytree(folder / name, TOOLS / "failed" / name)
+            print(f"   {name}: wrong verdict after {report['seconds']:.0f} s", flush=True)
+        return f"{report['text']}\nIts files are in {kept}."
+
+    first, only = int(os.environ.get("FIRST_SEED", 0)), os.environ.get("ONLY", "")
+    runs = [(it, nth) for nth in range(int(os.environ.get("INVOCATIONS", 1))) for it in PAIRS if only in it.name]
+    with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
+        failures = list(filter(None, pool.map(lambda it: run(*it), runs)))
+    assert not failures, "\n\n".join(failures)
+
+
+def wrong(binary: str, folder: Path) -> None:
+    def is_caught(pair: Pair, report: dict[str, Any]) -> bool:
+        errors = [it for it in report["findings"] if (it["level"], it["kind"]) == ("error", pair.kind)]
+        return any(pair.words in it["summary"] + it["evidence"] + it["remedy"] for it in errors)
+
+    # One run may miss a mistake. A measurement counts that miss.
+    run_pairs(binary, folder, "wrong", is_caught, 1 if "INVOCATIONS" in os.environ else 3)
+
+
+def twins(binary: str, folder: Path) -> None:
+    run_pairs(binary, folder, "right", lambda _, report: report["passed"] and all(report["moments"].values()), 1)
 
 
 def unusual(binary: str, folder: Path) -> None:
@@ -166,18 +274,35 @@ def correct(binary: str, folder: Path) -> None:
 
 
 def recipes(_: str, folder: Path) -> None:
-    for name in "conftest.py", "test_orders.py", "OrdersTest.java", "orders_test.go":
-        (folder / name).write_text(recipe(name, {}, PAGE))
-    assert "1 passed" in output([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(folder)])
-    held("the recipe for pytest")
-    output(["javac", "-proc:none", "-cp", CLASS_PATH, "-d", str(folder), str(folder / "OrdersTest.java")])
-    launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--select-class", "OrdersTest"]
-    assert re.search(r" 1 tests successful", output(java(f"{CLASS_PATH}:{folder}", *launcher)))
-    held("the recipe for JUnit")
     for name in "go.mod", "go.sum":
         shutil.copy(HERE / "go" / name, folder)
-    assert "--- PASS" in output(["env", "CGO_ENABLED=0", "go", "-C", str(folder), "test", "-v", "-gcflags=all=-N -l"])
-    held("the recipe for Go")
+    launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--select-class", "OrdersTest"]
+    runners = {
+        "pytest": ("test_orders.py", [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(folder)]),
+        "JUnit": ("OrdersTest.java", java(f"{CLASS_PATH}:{folder}", *launcher)),
+        "Go": ("orders_test.go",
+               ["env", "CGO_ENABLED=0", "go", "-C", str(folder), "test", "-v", "-count=1", "-gcflags=all=-N -l"]),
+    }
+    fault = "on produce 1 lose-response"
+    # Each fault, the exit code that it must cause, and words of the output.
+    cases = [
+        (fault, 0, "1 passed| 1 tests successful|--- PASS"),
+        ("on produce 1 lose-respones", 1, "did you mean `lose-response`"),
+        ("evict nobody", 1, "group nobody has 0 members"),
+        ("on produce 1000 lose-response", 1, "has not struck"),
+    ]
+    (folder / "conftest.py").write_text(recipe("conftest.py", {}, PAGE))
+    for runner, (name, command) in runners.items():
+        for line, code, words in cases:
+            (folder / name).write_text(recipe(name, {fault: line}, PAGE))
+            if runner == "JUnit":
+                output(["javac", "-proc:none", "-cp", CLASS_PATH, "-d", str(folder), str(folder / name)])
+            done = attempt(command, limit=300)
+            assert done.returncode == code and re.search(words, done.stdout + done.stderr), f"{line}: {done}"
+        held(f"the recipe for {runner} passes, and fails on a refused fault and on a failed verdict")
+    (folder / "test_orders.py").write_text(FORKING_TEST)
+    assert "1 passed" in output(runners["pytest"][1])
+    held("the fixture for pytest ends its cluster although a forked child lives")
 
 
 def starts(binary: str, _: Path) -> None:
@@ -195,4 +320,4 @@ def starts(binary: str, _: Path) -> None:
 
 
 if __name__ == "__main__":
-    run_parts({"starts": starts, "recipes": recipes, "faulty": faulty, "unusual": unusual, "correct": correct}, {})
+    run_parts({it.__name__: it for it in (starts, recipes, faulty, unusual, correct, wrong, twins)}, {})

@@ -48,6 +48,21 @@ def commits_every_200_records() -> None:
             consumer.commit(asynchronous=False)
 
 
+def only_produces() -> None:
+    producer = new_producer({"enable.idempotence": True})
+    while not STOP.wait(0.02):
+        producer.produce("orders", str(time.monotonic()))
+    producer.flush()
+
+
+def rebalances_cooperatively() -> None:
+    consumer = new_consumer({"partition.assignment.strategy": "cooperative-sticky", "auto.commit.interval.ms": 100})
+    consumer.subscribe(["orders"])
+    while not STOP.is_set():
+        consumer.poll(0.1)
+    consumer.close()
+
+
 def repeats_its_work_with_the_same_timestamps() -> None:
     producer = new_producer({"enable.idempotence": False, "retries": 0})
     for number in range(5):
@@ -60,6 +75,8 @@ APPLICATIONS: list[Callable[[], None]] = [
     waits_behind_an_open_transaction,
     writes_late_from_an_outbox,
     commits_every_200_records,
+    only_produces,
+    rebalances_cooperatively,
     repeats_its_work_with_the_same_timestamps,
 ]
 

@@ -4,19 +4,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use seedlog_client::cluster::quorum;
-use seedlog_client::error::{check_code, check_response, first_error, with_retries, ClientError};
+use seedlog_client::error::{check_code, first_error, with_retries, ClientError};
 use seedlog_client::reassign::{request_elections, request_moves, Moves};
 use seedlog_client::routing::Client;
 use seedlog_client::security::Security;
 use seedlog_client::topics::{
     alter_resource, configs_request, create_topic, describe_partitions, describe_topic, metadata,
 };
-use seedlog_client::{groups, queues, transactions};
+use seedlog_client::transactions;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::partition_of;
 use seedlog_core::ids::NodeId;
-use seedlog_core::message;
 use seedlog_net::consumer::TopicPartition;
 
 use crate::error::ChaosError;
@@ -181,63 +180,6 @@ pub fn elect(
         error => check_code(error, &key.to_string(), why),
     };
     with_retries(|| request_elections(client, &[&key], ELECTION_PREFERRED, check))
-}
-
-/// A member of a group.
-#[derive(Debug)]
-pub struct Member {
-    pub group: String,
-    pub id: String,
-    pub client: String,
-    protocol: &'static str,
-}
-
-/// The members of a group, in the order of their ids.
-pub fn members(client: &mut Client, group: &str) -> Result<Vec<Member>, ClientError> {
-    client.find_coordinator(group)?;
-    let Some(described) = groups::describe_one(client, group, false)? else {
-        return Ok(Vec::new());
-    };
-    let mut members = Vec::from_iter(described.members.into_iter().map(|it| Member {
-        group: group.into(),
-        id: it.id,
-        client: it.client,
-        protocol: described.protocol,
-    }));
-    members.sort_by(|a, b| a.id.cmp(&b.id));
-    Ok(members)
-}
-
-/// Leaves the group in a member's name. To the member, that looks like the end of its session.
-pub fn evict(client: &mut Client, member: &Member) -> Result<(), ClientError> {
-    let (group_id, member_id) = (member.group.clone(), member.id.clone());
-    client.find_coordinator(&group_id)?;
-    let request = if member.protocol == "classic" {
-        let members = vec![LeavingMember {
-            member_id,
-            group_instance_id: None,
-        }];
-        Request::LeaveGroup(LeaveGroupRequest {
-            group_id,
-            members,
-            ..Default::default()
-        })
-    } else if member.protocol == queues::SHARE {
-        Request::ShareGroupHeartbeat(message!(ShareGroupHeartbeatRequest {
-            group_id,
-            member_id,
-            member_epoch: LEAVES,
-        }))
-    } else {
-        Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
-            group_id,
-            member_id,
-            member_epoch: LEAVES,
-            ..Default::default()
-        })
-    };
-    let subject = format!("member {} of group {}", member.id, member.group);
-    with_retries(|| check_response(&client.call_with_reconnect(&request)?, &subject))
 }
 
 /// The transactions that no producer has ended yet.

@@ -130,7 +130,7 @@ impl Launcher {
             sleep(Duration::from_millis(2)).await;
         }
         match self.ports.public.listen() {
-            Ok(listener) => match self.relay.clone().serve(listener, broker).await {},
+            Ok(listener) => match self.relay.clone().serve(listener, self.node, broker).await {},
             Err(error) => {
                 ChaosError::io(format!("cannot listen on {}", self.ports.public.address))(error)
             }
@@ -224,6 +224,11 @@ impl Cluster {
             ports,
             bootstrap,
         })
+    }
+
+    /// The addresses of the listeners that have no relay, with commas between them.
+    pub fn bootstrap_without_relays(&self) -> String {
+        Vec::from_iter(self.ports.iter().map(|it| it.admin.address.to_string())).join(",")
     }
 
     /// The brokers that no fault is striking.

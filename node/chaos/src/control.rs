@@ -82,7 +82,10 @@ async fn respond(
     let (head, body) = request.into_parts();
     Ok(match (head.method, head.uri.path().strip_prefix(prefix)) {
         (Method::POST, Some("/faults")) => {
-            let struck = apply(supervisor, &read_body(body).await?).await?;
+            let applied = async { apply(supervisor, &read_body(body).await?).await };
+            let struck = applied
+                .await
+                .inspect_err(|it| supervisor.note_refusal(it))?;
             json_reply(StatusCode::OK, json!({ "struck": struck }))
         }
         (Method::DELETE, Some("/faults")) => {
@@ -126,13 +129,14 @@ async fn apply(supervisor: &Supervisor, text: &str) -> Result<Vec<String>, Chaos
             "the body has no line, such as `crash n0 for 1s`".into(),
         ));
     }
-    let has_command = supervisor.faults.injector.app.service().is_some();
     for (text, line) in &lines {
-        if matches!(line, Line::Duration(_) | Line::Feed(_)) {
+        if matches!(line, Line::Duration(_) | Line::Instances(_) | Line::Feed(_)) {
             let why = format!("`{text}`: this line can stand only in a story");
             return Err(ChaosError::Usage(why));
         }
-        supervisor.story.check_line(text, line, has_command)?;
+        supervisor
+            .story
+            .check_line(text, line, &supervisor.options)?;
     }
     let mut struck = Vec::new();
     for (text, line) in lines {

@@ -8,17 +8,14 @@ use std::io::Write;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedlog_core::api::table::ApiRequest;
-use seedlog_core::api::{OffsetCommitRequest, ShareAcknowledgeRequest};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{spawn_local, JoinHandle};
 use tokio::time::{sleep, sleep_until, timeout, Instant};
 
 use crate::error::ChaosError;
-use crate::history::FIRST_COMMIT;
 use crate::injector::{Active, Injector};
-use crate::relay::Hold;
-use crate::story::{Fault, Planned, Seeded, Target};
+use crate::relay::Fired;
+use crate::story::{parse_fault, Fault, Planned, Seeded};
 
 /// The most written faults that may wait, or have failed to strike.
 const NOT_STRUCK_MAX: usize = 10_000;
@@ -35,10 +32,42 @@ pub enum Source {
     Seed,
 }
 
+/// A fault that has come into effect.
+struct Struck {
+    text: String,
+    /// The instance of the command that has sent its request.
+    instance: Option<usize>,
+}
+
+/// A fault of a seed that is in effect, until its time is over or this is dropped.
+pub struct Running {
+    instance: Option<usize>,
+    task: JoinHandle<()>,
+    keeps: watch::Sender<()>,
+}
+
+impl Running {
+    /// The sender of the fault's request, as a target.
+    pub fn app(&self) -> String {
+        self.instance.map_or("app".into(), |it| format!("app/{it}"))
+    }
+
+    /// Waits until the fault has had its time, and is healed.
+    pub async fn ended(self) {
+        let _ = self.task.await;
+    }
+
+    /// Heals the fault now.
+    pub async fn end(self) {
+        drop(self.keeps);
+        let _ = self.task.await;
+    }
+}
+
 /// Who learns whether a fault has struck.
 enum Observer {
-    /// A caller of the control API waits for the fault.
-    Caller(oneshot::Sender<Result<String, ChaosError>>),
+    /// A caller waits for the fault.
+    Caller(oneshot::Sender<Result<Struck, ChaosError>>),
     /// The report lists the fault under this id until it has struck.
     Report(u64),
     Nobody,
@@ -50,6 +79,8 @@ pub struct Faults {
     heals: watch::Sender<()>,
     /// Each scheduled or lasting fault holds a receiver.
     tasks: watch::Sender<()>,
+    /// Each fault of the story holds a receiver until it is over.
+    of_story: watch::Sender<()>,
     /// The written faults that have not struck, each with the reason.
     not_struck: RefCell<BTreeMap<u64, String>>,
     next_id: Cell<u64>,
@@ -60,6 +91,8 @@ pub struct Faults {
 /// A fault's share in the schedule.
 struct Task {
     heals: watch::Receiver<()>,
+    /// The fault also ends when this closes.
+    kept: Option<watch::Receiver<()>>,
     _running: watch::Receiver<()>,
 }
 
@@ -67,9 +100,11 @@ impl Task {
     /// Returns `None` if the faults are healed first.
     async fn unless_healed<T>(&self, future: impl Future<Output = T>) -> Option<T> {
         let mut heals = self.heals.clone();
+        let mut kept = self.kept.clone().unwrap_or(heals.clone());
         tokio::select! {
             biased;
             _ = heals.changed() => None,
+            _ = kept.changed() => None,
             it = future => Some(it),
         }
     }
@@ -91,6 +126,7 @@ impl Faults {
             injector,
             heals: watch::Sender::new(()),
             tasks: watch::Sender::new(()),
+            of_story: watch::Sender::new(()),
             not_struck: RefCell::default(),
             next_id: Cell::new(0),
             saved,
@@ -100,6 +136,7 @@ impl Faults {
     fn task(&self) -> Task {
         Task {
             heals: self.heals.subscribe(),
+            kept: None,
             _running: self.tasks.subscribe(),
         }
     }
@@ -108,12 +145,44 @@ impl Faults {
         self.not_struck.borrow().values().cloned().collect()
     }
 
+    /// Waits until each fault of the story has struck and has had its time.
+    pub async fn story_ended(&self) {
+        self.of_story.closed().await
+    }
+
     /// Strikes now, and returns when the fault is in effect.
     pub async fn strike(self: &Rc<Self>, planned: Planned) -> Result<String, ChaosError> {
         let (sender, outcome) = oneshot::channel();
-        self.spawn(planned, Source::Control, Observer::Caller(sender));
+        self.spawn(
+            self.task(),
+            planned,
+            Source::Control,
+            Observer::Caller(sender),
+        );
         let ended = || ChaosError::Failed("all faults were ended meanwhile".into());
-        outcome.await.unwrap_or_else(|_| Err(ended()))
+        outcome
+            .await
+            .unwrap_or_else(|_| Err(ended()))
+            .map(|it| it.text)
+    }
+
+    /// Strikes with this line for a seed. Returns when the fault is in effect, or `None` if it cannot strike.
+    pub async fn start(self: &Rc<Self>, line: &str) -> Option<Running> {
+        let planned = parse_fault(&format!("at {}ms {line}", self.now().as_millis()))?;
+        let ((keeps, kept), (sender, outcome)) = (watch::channel(()), oneshot::channel());
+        let kept = Some(kept);
+        let task = Task {
+            kept,
+            ..self.task()
+        };
+        let task = self.spawn(task, planned, Source::Seed, Observer::Caller(sender));
+        let struck = outcome.await.ok()?.ok()?;
+        let has_several = self.injector.app.instances().len() > 1;
+        Some(Running {
+            instance: struck.instance.filter(|_| has_several),
+            task,
+            keeps,
+        })
     }
 
     /// Lets a written fault wait for its time and its request. The time of a line of the control API counts from now.
@@ -125,22 +194,23 @@ impl Faults {
         }
         let id = self.next_id.replace(self.next_id.get() + 1);
         self.note_not_struck(id, &planned, "its time or its request has not come");
-        self.spawn(planned, source, Observer::Report(id));
+        self.spawn(self.task(), planned, source, Observer::Report(id));
         Ok(())
     }
 
-    fn now(&self) -> Duration {
+    pub fn now(&self) -> Duration {
         self.injector.relay.history.borrow().timeline.now()
     }
 
     /// Gives a fault a task of its own, which heals it even if its caller goes away.
     fn spawn(
         self: &Rc<Self>,
+        task: Task,
         planned: Planned,
         source: Source,
         observer: Observer,
     ) -> JoinHandle<()> {
-        let (this, task) = (self.clone(), self.task());
+        let this = self.clone();
         let arm = |this: &Faults, planned: &Planned| {
             let triggers = &this.injector.relay.triggers;
             planned.on.map(|cue| triggers.arm(planned, cue))
@@ -153,7 +223,9 @@ impl Faults {
             Source::Control => Some(self.now() + wait.unwrap_or_default()),
             Source::Story | Source::Seed => planned.at,
         };
+        let of_story = (source == Source::Story).then(|| self.of_story.subscribe());
         spawn_local(async move {
+            let _of_story = of_story;
             let due = async {
                 match (source, wait) {
                     (_, None) => {}
@@ -165,20 +237,21 @@ impl Faults {
                     None => Ok(None),
                 }
             };
-            let Some(Ok(hold)) = task.unless_healed(due).await else {
+            let Some(Ok(fired)) = task.unless_healed(due).await else {
                 return;
             };
             let struck_at = this.now();
-            if this.run(&task, &planned, observer, hold).await && source != Source::Story {
+            if this.run(&task, &planned, observer, fired).await && source != Source::Story {
                 this.save_fault(&planned, at, struck_at);
             }
         })
     }
 
     fn note_not_struck(&self, id: u64, planned: &Planned, why: &str) {
-        let at = planned
-            .at
-            .map(|it| format!("at {} ", humantime::format_duration(it)));
+        let at = planned.at.map(|it| match it.subsec_millis() {
+            0 => format!("at {} ", humantime::format_duration(it)),
+            _ => format!("at {}ms ", it.as_millis()),
+        });
         let text = format!(
             "`{}{}` has not struck: {why}",
             at.unwrap_or_default(),
@@ -193,21 +266,23 @@ impl Faults {
         task: &Task,
         planned: &Planned,
         observer: Observer,
-        mut hold: Option<Hold>,
+        mut fired: Option<Fired>,
     ) -> bool {
+        let instance = fired.as_ref().map(|it| it.instance);
         let outcome = match planned.fault {
             // The relay has struck already, and holds the response for as long as the fault lasts.
             Fault::Request(_) => Ok(None),
             _ => {
                 let waits = matches!(observer, Observer::Report(_));
-                let outcome = self.inject(task, planned, waits).await;
-                drop(hold.take());
+                let outcome = self.inject(task, planned, instance, waits).await;
+                drop(fired.take());
                 outcome.map(Some)
             }
         };
         let active = match (outcome, observer) {
             (Ok(active), Observer::Caller(caller)) => {
-                drop(caller.send(Ok(active.iter().map(Active::text).collect())));
+                let text = active.iter().map(Active::text).collect();
+                drop(caller.send(Ok(Struck { text, instance })));
                 active
             }
             (Ok(active), Observer::Report(id)) => {
@@ -237,11 +312,12 @@ impl Faults {
         &self,
         task: &Task,
         planned: &Planned,
+        sender: Option<usize>,
         waits_for_target: bool,
     ) -> Result<Active, ChaosError> {
         let deadline = Instant::now() + TARGET_TIMEOUT;
         loop {
-            match self.injector.strike(planned).await {
+            match self.injector.strike(planned, sender).await {
                 Err(error) if waits_for_target && Instant::now() < deadline => {
                     task.unless_healed(sleep(POLL)).await.ok_or(error)?
                 }
@@ -274,34 +350,26 @@ impl Faults {
         );
     }
 
-    /// Whether a seed's fault would keep the application from ever reaching its first automatic commit.
-    fn preempts_commit(&self, planned: &Planned) -> bool {
+    /// Whether a seed's fault would strike a broker while a service starts. librdkafka may then wait for minutes, whatever
+    /// its application does.
+    fn meets_start(&self, planned: &Planned) -> bool {
         let history = self.injector.relay.history.borrow();
-        let commits = [
-            OffsetCommitRequest::API.key,
-            ShareAcknowledgeRequest::API.key,
-        ];
-        let is_on_commit = planned.on.is_some_and(|it| commits.contains(&it.key));
-        matches!(planned.fault, Fault::Process(_, Target::App))
-            && !is_on_commit
-            && !history.commits.groups.is_empty()
-            && history.commits.count == 0
-            && history.timeline.now() < FIRST_COMMIT
+        matches!(planned.fault, Fault::Process(..))
+            && history.workload.is_starting(&history.timeline)
     }
 
     /// Schedules a seed's faults, each when its time has come.
-    pub fn follow(self: &Rc<Self>, seeded: Seeded) {
-        let (this, task) = (self.clone(), self.task());
+    pub fn follow(self: &Rc<Self>, seed: u64, is_service: bool) {
+        let (this, task, seeded) = (self.clone(), self.task(), Seeded::new(seed, is_service));
         let (mut seeded, mut latest) = (seeded.peekable(), BTreeMap::<_, JoinHandle<()>>::new());
         // Faults must not pile up for an API that the application does not use.
         let mut spawn = move |this: &Rc<Faults>, planned: Planned| {
-            let is_of_request = matches!(planned.fault, Fault::Request(_));
-            let key = planned.on.map(|it| (it.key, is_of_request));
+            let key = planned.on.map(|it| it.requests);
             if key
                 .and_then(|it| latest.get(&it))
                 .is_none_or(JoinHandle::is_finished)
             {
-                let handle = this.spawn(planned, Source::Seed, Observer::Nobody);
+                let handle = this.spawn(this.task(), planned, Source::Seed, Observer::Nobody);
                 latest.extend(key.map(|it| (it, handle)));
             }
         };
@@ -313,7 +381,7 @@ impl Faults {
                 let began = this.injector.relay.beginning().await;
                 for planned in seeded {
                     sleep_until(began + planned.at.unwrap_or_default()).await;
-                    if !this.preempts_commit(&planned) {
+                    if !(is_service && this.meets_start(&planned)) {
                         spawn(&this, planned);
                     }
                 }

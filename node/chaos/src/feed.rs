@@ -52,7 +52,11 @@ impl Feeder {
         command.args([
             "produce",
             "--format",
-            "json",
+            if self.feed.is_lines && self.file.is_some() {
+                "lines"
+            } else {
+                "json"
+            },
             "-b",
             &admin.0.join(","),
             "--",
@@ -72,9 +76,22 @@ impl Feeder {
             0 => written.map_err(failed()),
             _ => Err(ChaosError::Failed(format!(
                 "cannot feed {topic}:\n{}",
-                log_end(&path)
+                self.explain(log_end(&path))
             ))),
         }
+    }
+
+    /// Adds the way out to the producer's complaint about a line of the file.
+    fn explain(&self, complaint: String) -> String {
+        if self.feed.is_lines || !complaint.contains(" of the input: ") {
+            return complaint;
+        }
+        // The producer names its own flag.
+        let cause = complaint
+            .split(", and `produce ")
+            .next()
+            .unwrap_or_default();
+        format!("{cause}\n`--feed-format lines` takes each line as a value, and so does `format=lines` in a story")
     }
 
     async fn write(
@@ -82,7 +99,7 @@ impl Feeder {
         mut input: ChildStdin,
         mut is_over: watch::Receiver<bool>,
     ) -> io::Result<()> {
-        let (began, mut line) = (Instant::now(), Vec::new());
+        let (began, mut line, mut is_line_start) = (Instant::now(), Vec::new(), true);
         let topic = &self.feed.topic;
         for number in 0u64.. {
             let due = began + Duration::from_secs_f64(number as f64 / f64::from(self.feed.rate));
@@ -95,12 +112,20 @@ impl Feeder {
             match &mut self.file {
                 Some(file) => _ = file.take(PIECE_BYTES).read_until(b'\n', &mut line)?,
                 None if is_over => {}
-                None => line.extend(
-                    format!("{{\"key\":\"{topic}-{number}\",\"value\":\"{number}\"}}\n").bytes(),
-                ),
+                None => {
+                    let key = self.feed.keys.map_or(number, |it| number % it);
+                    let record = format!("{{\"key\":\"{topic}-{key}\",\"value\":\"{number}\"}}\n");
+                    line.extend(record.bytes())
+                }
             }
             if line.is_empty() {
                 break;
+            }
+            // A query cannot print an empty value.
+            let is_blank = is_line_start && matches!(&line[..], b"\n" | b"\r\n");
+            is_line_start = line.ends_with(b"\n");
+            if is_blank && self.feed.is_lines {
+                continue;
             }
             input.write_all(&line).await?;
         }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use std::{env, fs, io, thread};
 
 use rustix::process::{
-    getpid, getppid, kill_process, set_child_subreaper, set_parent_process_death_signal, wait, Pid,
-    Signal, WaitOptions,
+    getpgid, getpid, getppid, kill_process, set_child_subreaper, set_parent_process_death_signal,
+    setpgid, setsid, wait, Pid, Signal, WaitOptions,
 };
 use seedlog_base::logging::writer::report_error;
 use tokio::signal::unix::{signal, SignalKind};
@@ -54,6 +54,10 @@ async fn guard(supervisor: Pid, program: &OsString, args: &[OsString]) -> io::Re
     let (mut kill, mut stop, mut exits) = (listen(KILL)?, listen(STOP)?, listen(Signal::CHILD)?);
     // A script may signal its whole process group, which the guard leads.
     let _ignored = [listen(Signal::TERM)?, listen(Signal::INT)?];
+    // With a terminal, a program that changes its modes would stop the whole group, and the guard with it. The leader of
+    // a group cannot begin a session, so the guard first joins the supervisor's group.
+    let _ = getpgid(Some(supervisor)).and_then(|it| setpgid(None, Some(it)));
+    let _ = setsid();
     set_child_subreaper(Some(getpid()))?;
     set_parent_process_death_signal(Some(KILL))?;
     let killed = code_of(Signal::KILL.as_raw());
@@ -99,6 +103,12 @@ pub(crate) fn has_own_proc() -> bool {
 
 /// Sends a signal to every descendant of a process, parents first. Returns how many have got it.
 pub(crate) fn signal_descendants(root: Pid, signal: Signal) -> usize {
+    let all = descendants(root).into_iter();
+    all.filter(|it| kill_process(*it, signal).is_ok()).count()
+}
+
+/// Lists the descendants of a process, parents first.
+pub(crate) fn descendants(root: Pid) -> Vec<Pid> {
     let mut children = BTreeMap::<i32, Vec<i32>>::new();
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     for pid in entries.filter_map(|it| it.file_name().to_str()?.parse().ok()) {
@@ -106,15 +116,14 @@ pub(crate) fn signal_descendants(root: Pid, signal: Signal) -> usize {
             children.entry(parent).or_default().push(pid);
         }
     }
-    let (mut parents, mut count) = (vec![root.as_raw_pid()], 0);
+    let (mut parents, mut all) = (vec![root.as_raw_pid()], Vec::new());
     while let Some(parent) = parents.pop() {
         for pid in children.remove(&parent).unwrap_or_default() {
-            count +=
-                usize::from(Pid::from_raw(pid).is_some_and(|it| kill_process(it, signal).is_ok()));
+            all.extend(Pid::from_raw(pid));
             parents.push(pid);
         }
     }
-    count
+    all
 }
 
 fn parent_of(pid: i32) -> Option<i32> {

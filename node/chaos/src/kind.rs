@@ -7,6 +7,7 @@ pub enum Kind {
     Skipped,
     Stall,
     Copy,
+    Order,
     NotStruck,
     Resent,
     GivenUp,
@@ -16,12 +17,13 @@ pub enum Kind {
 
 impl Kind {
     /// In the order of the variants.
-    pub const NAMES: [(&str, Kind); 10] = [
+    pub const NAMES: [(&str, Kind); 11] = [
         ("exit", Kind::Exit),
         ("duplicate", Kind::Duplicate),
         ("skipped", Kind::Skipped),
         ("stall", Kind::Stall),
         ("copy", Kind::Copy),
+        ("order", Kind::Order),
         ("not-struck", Kind::NotStruck),
         ("resent", Kind::Resent),
         ("given-up", Kind::GivenUp),

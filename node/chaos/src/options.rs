@@ -1,5 +1,6 @@
 //! The options that all runs of one command share.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -9,6 +10,11 @@ use std::time::Duration;
 pub struct Options {
     /// The application and its arguments. It is empty if the cluster only serves.
     pub command: Vec<OsString>,
+    /// The shell commands that run before the application's first start, and after the verdict.
+    pub before: Option<OsString>,
+    pub after: Option<OsString>,
+    /// The shell commands whose lines stand in for a topic's records in an expectation, by name.
+    pub queries: BTreeMap<String, String>,
     /// Further variables that get the bootstrap address.
     pub variables: Vec<String>,
     /// The address that the relays and the control API bind to.

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rustix::process::{kill_process, kill_process_group, Pid, Signal};
-use tokio::process::{ChildStdin, Command};
+use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
@@ -53,10 +53,11 @@ enum Asked {
 /// A running program, with all its descendants.
 #[derive(Debug)]
 pub struct Process {
-    guard: Pid,
+    pub guard: Pid,
     asked: Cell<Asked>,
     code: watch::Receiver<Option<u8>>,
     stdin: RefCell<Option<ChildStdin>>,
+    stdout: RefCell<Option<ChildStdout>>,
 }
 
 impl Process {
@@ -66,7 +67,7 @@ impl Process {
         let guard = child.id().and_then(|it| Pid::from_raw(it as i32));
         let guard = guard.ok_or(io::ErrorKind::NotFound)?;
         let (sender, code) = watch::channel(None);
-        let stdin = RefCell::new(child.stdin.take());
+        let (stdin, stdout) = (child.stdin.take().into(), child.stdout.take().into());
         spawn_local(async move {
             let status = child.wait().await.ok();
             let code = status.and_then(|it| it.code()).map(|it| it as u8);
@@ -86,11 +87,16 @@ impl Process {
             asked: Cell::new(Asked::Nothing),
             code,
             stdin,
+            stdout,
         }))
     }
 
     pub fn take_stdin(&self) -> Option<ChildStdin> {
         self.stdin.take()
+    }
+
+    pub fn take_stdout(&self) -> Option<ChildStdout> {
+        self.stdout.take()
     }
 
     pub fn is_running(&self) -> bool {

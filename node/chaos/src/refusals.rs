@@ -2,13 +2,15 @@
 //!
 //! The relay must do only what a real cluster can, or the report would blame a correct application.
 
+use std::time::Duration;
+
 use seedlog_core::api::table::{ApiRequest, FETCH, PRODUCE};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode::{
     self, ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable,
-    GroupAuthorizationFailed, InvalidRecord, KafkaStorageError, MessageTooLarge, NotCoordinator,
-    NotEnoughReplicas, NotLeaderOrFollower, RequestTimedOut, TopicAuthorizationFailed,
-    TransactionalIdAuthorizationFailed,
+    GroupAuthorizationFailed, InvalidRecord, InvalidTxnState, KafkaStorageError, MessageTooLarge,
+    NotCoordinator, NotEnoughReplicas, NotLeaderOrFollower, RequestTimedOut,
+    TopicAuthorizationFailed, TransactionAbortable, TransactionalIdAuthorizationFailed,
 };
 
 const COMMIT: i16 = OffsetCommitRequest::API.key;
@@ -21,7 +23,7 @@ const END: i16 = EndTxnRequest::API.key;
 pub enum Effect {
     /// The broker never sees the request, and the client should retry it.
     Retriable,
-    /// The broker never sees the request, and a retry would not help. Seeds do not draw these.
+    /// The broker never sees the request, and a retry would not help. Seeds use only TRANSACTION_ABORTABLE.
     Permanent,
     /// The broker handles the request, and the client should retry it all the same.
     Handled,
@@ -49,7 +51,7 @@ const TABLE: [(&[i16], &[ErrorCode], Effect); 11] = [
     ),
     (
         &[PRODUCE],
-        &[MessageTooLarge, InvalidRecord],
+        &[MessageTooLarge, InvalidRecord, TransactionAbortable],
         Effect::Permanent,
     ),
     (
@@ -98,10 +100,24 @@ impl Refusal {
             Request::Produce(it) if matches!(self.code, NotEnoughReplicas | RequestTimedOut) => {
                 it.acks == -1
             }
+            Request::Produce(it) if self.code == TransactionAbortable => {
+                it.transactional_id.is_some()
+            }
             Request::InitProducerId(it) => {
                 it.transactional_id.is_some() || self.code == CoordinatorLoadInProgress
             }
             _ => true,
+        }
+    }
+
+    /// For how long a broker would also refuse the batches that a producer has sent behind the refused one.
+    pub fn outlasts_request_by(&self) -> Option<Duration> {
+        match (self.effect, self.code) {
+            // The client may give the refused batch up, or retry it elsewhere.
+            (Effect::Retriable, _) => Some(Duration::from_secs(1)),
+            // Later batches than those in flight belong to the next transaction.
+            (_, TransactionAbortable) => Some(Duration::from_millis(20)),
+            _ => None,
         }
     }
 
@@ -130,6 +146,10 @@ impl Refusal {
         let outcome = |index| PartitionOutcome { index, error };
         match request {
             Request::Produce(it) => {
+                let error = match error {
+                    TransactionAbortable if !it.knows_abortable => InvalidTxnState,
+                    other => other,
+                };
                 let failed = |it: &PartitionProduce| PartitionProduced {
                     index: it.index,
                     error,

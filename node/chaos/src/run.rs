@@ -8,9 +8,10 @@ use seedlog_base::logging::writer::report_error;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep, sleep_until, timeout, timeout_at, Instant};
 
-use crate::app::Addresses;
+use crate::aim::{Aim, End, IDLE_MAX};
+use crate::app::{Environment, Exit, Launcher};
 use crate::cluster::Paths;
 use crate::error::ChaosError;
 use crate::faults::Source;
@@ -18,20 +19,18 @@ use crate::feed::Feeder;
 use crate::findings::{exits, transactions, Finding, Settled};
 use crate::guard::CANNOT_RUN;
 use crate::history::Timeline;
+use crate::injector::Injector;
 use crate::kind::Kind;
-use crate::options::Options;
 use crate::process::STOP_TIMEOUT;
 use crate::report::Report;
 use crate::settle::{settle, SETTLE_TIMEOUT};
-use crate::story::{Line, Seeded, Topic};
+use crate::story::{Length, Line, Topic};
 use crate::supervisor::Supervisor;
 
 /// After this time without a request, the user gets a hint.
 const SILENCE_HINT: Duration = Duration::from_secs(10);
 /// The pause before a command that has failed is started again.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
-/// The most failures of the command that are kept as findings.
-const EXITS_MAX: usize = 100;
 const SILENT: &str = "no client has connected";
 const SILENT_REMEDY: &str =
     "Take the address from the variable SEEDLOG_BOOTSTRAP, from `--env NAME`, \
@@ -50,35 +49,32 @@ enum Ending {
 }
 
 pub struct Run<'a> {
-    pub options: &'a Options,
     pub supervisor: &'a Supervisor,
     pub paths: &'a Paths,
 }
 
 impl Run<'_> {
+    fn injector(&self) -> &Injector {
+        &self.supervisor.faults.injector
+    }
+
     pub async fn carry_out(
         &self,
-        addresses: &Addresses,
+        environment: Environment,
         feeders: Vec<Feeder>,
         interrupt: impl Future<Output = ()>,
     ) -> Result<Report, ChaosError> {
-        let (options, faults) = (self.options, &self.supervisor.faults);
-        let injector = &faults.injector;
+        let (faults, injector) = (&self.supervisor.faults, self.injector());
+        let mut interrupt = std::pin::pin!(interrupt);
         injector.cluster.wait_until_in_sync().await?;
-        self.prepare().await?;
-        let (exit_sender, mut exits) = unbounded_channel();
-        injector.app.start(
-            options,
-            &self.paths.binary,
-            addresses,
-            &injector.relay,
-            exit_sender,
-        )?;
-        if options.command.is_empty() {
-            let line = serde_json::json!(addresses);
-            writeln!(io::stdout(), "{line}")
-                .map_err(ChaosError::io("cannot write the addresses"))?;
+        let rest = self.create().await?;
+        tokio::select! {
+            biased;
+            outcome = self.run_before() => outcome?,
+            () = &mut interrupt => return Err(ChaosError::Interrupted),
         }
+        self.schedule(rest).await?;
+        let mut exits = self.start_app(environment)?;
         let (is_over, mut feeds) = (watch::Sender::new(false), JoinSet::new());
         for feeder in feeders {
             let (faults, paths, admin, mut is_over) = (
@@ -99,7 +95,9 @@ impl Run<'_> {
             });
         }
         let mut end_faults = async || {
-            is_over.send_replace(true);
+            if !is_over.send_replace(true) {
+                self.save_duration();
+            }
             faults.heal().await?;
             while feeds.join_next().await.is_some() {}
             Ok(())
@@ -114,8 +112,8 @@ impl Run<'_> {
         self.conclude(ending).await
     }
 
-    /// Creates the topics, configures the groups, and schedules the faults.
-    async fn prepare(&self) -> Result<(), ChaosError> {
+    /// Creates the topics, and configures the groups. Returns the other lines.
+    async fn create(&self) -> Result<Vec<Line>, ChaosError> {
         let (story, mut topics) = (&self.supervisor.story, Vec::<Topic>::new());
         let declared = story.lines().rev().filter_map(|line| match line {
             Line::Topic(it) => Some(it.clone()),
@@ -127,7 +125,8 @@ impl Run<'_> {
             _ => Vec::new(),
         });
         for topic in declared.chain(named) {
-            if topics.iter().all(|it| it.name != topic.name) {
+            let is_query = self.supervisor.options.queries.contains_key(&topic.name);
+            if !is_query && topics.iter().all(|it| it.name != topic.name) {
                 topics.push(topic);
             }
         }
@@ -136,38 +135,85 @@ impl Run<'_> {
         let (groups, rest): (Vec<_>, Vec<_>) = others
             .cloned()
             .partition(|it| matches!(it, Line::Group(..)));
-        for line in topics
-            .into_iter()
-            .map(Line::Topic)
-            .chain(groups)
-            .chain(rest)
-        {
+        self.apply(topics.into_iter().map(Line::Topic).chain(groups))
+            .await?;
+        Ok(rest)
+    }
+
+    async fn apply(&self, lines: impl IntoIterator<Item = Line>) -> Result<(), ChaosError> {
+        for line in lines {
             let applied = self.supervisor.apply(line, Source::Story).await;
             applied.map_err(|it| ChaosError::Usage(it.to_string()))?;
-        }
-        if let Some(seed) = self.supervisor.seed {
-            // Without a duration, the command is a test or a job that must not be started again.
-            let strikes_app = story.duration().is_some() && !self.options.command.is_empty();
-            self.supervisor
-                .faults
-                .follow(Seeded::new(seed, strikes_app));
         }
         Ok(())
     }
 
+    /// Schedules the faults of the story and of the seed.
+    async fn schedule(&self, lines: Vec<Line>) -> Result<(), ChaosError> {
+        self.apply(lines).await?;
+        if let Some(seed) = self.supervisor.seed {
+            self.supervisor.faults.follow(seed, self.is_service());
+        }
+        Ok(())
+    }
+
+    /// Without a duration, the command is a test or a job that must not be started again.
+    fn is_service(&self) -> bool {
+        self.supervisor.story.duration().is_some() && !self.supervisor.options.command.is_empty()
+    }
+
+    async fn run_before(&self) -> Result<(), ChaosError> {
+        let Some(script) = &self.supervisor.options.before else {
+            return Ok(());
+        };
+        match self.supervisor.scripts.run(script).await? {
+            0 => Ok(()),
+            code => Err(ChaosError::Failed(format!(
+                "the command of --before has ended with exit code {code}"
+            ))),
+        }
+    }
+
+    /// Runs the command of `--after`, however the run has ended. Its failure fails a run that has a verdict.
+    pub async fn run_after(&self, outcome: &mut Result<Report, ChaosError>) {
+        let Some(script) = &self.supervisor.options.after else {
+            return;
+        };
+        match (self.supervisor.scripts.run(script).await, outcome) {
+            (Ok(0), _) | (_, Err(_)) => {}
+            (Ok(code), Ok(report)) => report.add(exits::of_after(code)),
+            (Err(error), outcome) => *outcome = Err(error),
+        }
+    }
+
+    /// Starts the command, or else prints the cluster's addresses.
+    fn start_app(&self, environment: Environment) -> Result<UnboundedReceiver<Exit>, ChaosError> {
+        let ((exits, receiver), words) = (unbounded_channel(), &self.supervisor.options.command);
+        if words.is_empty() {
+            let line = serde_json::json!({"bootstrap": environment.bootstrap, "control": environment.control});
+            writeln!(io::stdout(), "{line}")
+                .map_err(ChaosError::io("cannot write the addresses"))?;
+        }
+        self.injector().app.start(Launcher {
+            words: words.clone(),
+            instances: self.supervisor.story.instances(),
+            environment,
+            relay: self.injector().relay.clone(),
+            exits,
+        })?;
+        Ok(receiver)
+    }
+
     /// Waits until the command ends by itself, or else until the standard input closes. Restarts a service.
-    async fn exit(&self, exits: &mut UnboundedReceiver<u8>) -> Result<u8, ChaosError> {
-        let (injector, has_duration) = (
-            &self.supervisor.faults.injector,
-            self.supervisor.story.duration().is_some(),
-        );
-        let Some(app) = injector.app.service() else {
+    async fn exit(&self, exits: &mut UnboundedReceiver<Exit>) -> Result<u8, ChaosError> {
+        let injector = self.injector();
+        if injector.app.instances().is_empty() {
             let (sender, closed) = oneshot::channel();
             std::thread::spawn(|| sender.send(io::copy(&mut io::stdin(), &mut io::sink())));
             let _ = closed.await;
             return Ok(0);
-        };
-        while let Some(code) = exits.recv().await {
+        }
+        while let Some(Exit { instance, code }) = exits.recv().await {
             let has_begun = injector.relay.has_begun();
             if code == CANNOT_RUN && !has_begun {
                 return Err(ChaosError::Usage(
@@ -175,46 +221,36 @@ impl Run<'_> {
                 ));
             }
             // A service that has never reached the cluster would only end again.
-            let goes_on = has_duration && has_begun;
+            let goes_on = self.is_service() && has_begun;
             match code {
                 0 if !goes_on => {}
-                0 => self.note_exit(exits::early_end),
-                _ => self.note_failure(format!("the command has ended with exit code {code}")),
+                0 => self.note_exit(|it| exits::early_end(it, instance)),
+                _ => self.note_failure(instance, &format!("has ended with exit code {code}")),
             }
             if !goes_on {
                 return Ok(code);
             }
             // A fault that is in effect starts the command again itself.
-            if !app.is_struck.replace(true) {
+            let service = &injector.app.instances()[instance];
+            if !service.is_struck.replace(true) {
                 sleep(RESTART_PAUSE).await;
-                injector.expire_members().await;
-                app.restart()
-                    .map_err(ChaosError::io("cannot start the command again"))?;
-                app.is_struck.set(false);
+                injector.expire_members(instance).await;
+                let started = service.restart();
+                started.map_err(ChaosError::io("cannot start the command again"))?;
+                service.is_struck.set(false);
             }
         }
         pending().await
     }
 
-    fn note_failure(&self, summary: String) {
-        self.note_exit(|timeline| exits::failure(timeline, summary));
+    /// `what` follows the name of the instance.
+    fn note_failure(&self, instance: usize, what: &str) {
+        self.note_exit(|timeline| exits::failure(timeline, instance, what));
     }
 
     fn note_exit(&self, explain: impl FnOnce(&Timeline) -> Finding) {
-        let finding = explain(
-            &self
-                .supervisor
-                .faults
-                .injector
-                .relay
-                .history
-                .borrow()
-                .timeline,
-        );
-        let found = &mut self.supervisor.found.borrow_mut().found;
-        if found.iter().filter(|it| it.level == finding.level).count() < EXITS_MAX {
-            found.push(finding);
-        }
+        let finding = explain(&self.injector().relay.history.borrow().timeline);
+        self.supervisor.add_finding(finding);
     }
 
     /// Ends the faults after the story's duration, and lets the application catch up. Without one it never returns.
@@ -222,51 +258,87 @@ impl Run<'_> {
         &self,
         end_faults: &mut impl AsyncFnMut() -> Result<(), ChaosError>,
     ) -> Result<Ending, ChaosError> {
-        let (faults, limit) = (&self.supervisor.faults, self.options.settle);
-        let Some(duration) = self.supervisor.story.duration() else {
+        let (relay, limit) = (&self.injector().relay, self.supervisor.options.settle);
+        let Some(length) = self.supervisor.story.duration() else {
             return pending().await;
         };
-        if timeout(SILENCE_HINT, faults.injector.relay.beginning())
-            .await
-            .is_err()
-        {
+        if timeout(SILENCE_HINT, relay.beginning()).await.is_err() {
             report_error(&format!("{SILENT} yet. {SILENT_REMEDY}"));
         }
-        let Ok(began) = timeout(
-            limit.unwrap_or(SETTLE_TIMEOUT),
-            faults.injector.relay.beginning(),
-        )
-        .await
-        else {
+        let Ok(began) = timeout(limit.unwrap_or(SETTLE_TIMEOUT), relay.beginning()).await else {
             return Ok(Ending::Silent);
         };
-        sleep_until(began + duration).await;
+        self.aim(length, began + length.time).await;
         end_faults().await?;
         settle(self.supervisor, limit).await.map(Ending::Settled)
     }
 
+    /// Tries the dangerous moments of a service, if there is a seed. Returns when the faults are to end.
+    async fn aim(&self, length: Length, deadline: Instant) {
+        let supervisor = self.supervisor;
+        let Some(seed) = supervisor.seed.filter(|_| self.is_service()) else {
+            return sleep_until(deadline).await;
+        };
+        let idle_max = supervisor.options.settle.unwrap_or(IDLE_MAX).max(IDLE_MAX);
+        let aim = Aim::new(supervisor.faults.clone(), seed);
+        let end = timeout_at(deadline, aim.run(length.is_bound.then_some(idle_max))).await;
+        if end == Ok(End::Idle) {
+            supervisor.note(format!(
+                "the faults have ended early, because no record was read or written for {}; \
+                 the application needs a steady input, such as --feed without a file or with a long one",
+                humantime::format_duration(idle_max)
+            ));
+        }
+        let _ = timeout_at(deadline, supervisor.faults.story_ended()).await;
+    }
+
+    /// Lets the saved story last as long as this run's faults, which have ended just now. It then needs no seed.
+    fn save_duration(&self) {
+        if self
+            .supervisor
+            .story
+            .duration()
+            .is_some_and(|it| it.is_bound)
+        {
+            let faults = &self.supervisor.faults;
+            faults.save(&format!("duration {}ms", faults.now().as_millis() + 1));
+        }
+    }
+
+    /// Stops all instances. Returns their highest exit code, if there is a command.
+    async fn stop_app(&self) -> Option<u8> {
+        let instances = self.injector().app.instances().iter();
+        let processes =
+            Vec::from_iter(instances.map(|it| (it.process(), it.process().is_running())));
+        processes.iter().for_each(|it| it.0.ask_to_stop());
+        let mut highest = None;
+        for (instance, (process, was_running)) in processes.into_iter().enumerate() {
+            if !process.stop().await {
+                let seconds = STOP_TIMEOUT.as_secs();
+                self.note_failure(instance, &format!("has ignored SIGTERM for {seconds} s"));
+            }
+            let code = process.exited().await;
+            if was_running && !process.was_asked(code) {
+                self.note_failure(
+                    instance,
+                    &format!("has ended with exit code {code} after SIGTERM"),
+                );
+            }
+            highest = highest.max(Some(code));
+        }
+        highest
+    }
+
     /// Stops the command, and judges the run.
     async fn conclude(&self, ending: Ending) -> Result<Report, ChaosError> {
-        let (supervisor, injector) = (self.supervisor, &self.supervisor.faults.injector);
-        let mut code = None;
-        if let Some(process) = injector.app.service().map(|it| it.process()) {
-            let was_running = process.is_running();
-            if !process.stop().await {
-                self.note_failure(format!(
-                    "the command has ignored SIGTERM for {} s",
-                    STOP_TIMEOUT.as_secs()
-                ));
-            }
-            let exit = *code.insert(process.exited().await);
-            if was_running && !process.was_asked(exit) {
-                self.note_failure(format!(
-                    "the command has ended with exit code {exit} after SIGTERM"
-                ));
-            }
-            if !injector.relay.has_begun() && matches!(ending, Ending::Exited(0) | Ending::Silent) {
-                let finding = Finding::new(Kind::NotStruck, SILENT.into(), SILENT_REMEDY);
-                supervisor.found.borrow_mut().found.push(finding);
-            }
+        let (supervisor, injector) = (self.supervisor, self.injector());
+        let code = self.stop_app().await;
+        let is_silent = matches!(ending, Ending::Exited(0) | Ending::Silent);
+        if code.is_some() && is_silent && !injector.relay.has_begun() {
+            supervisor.add_finding(Finding::new(Kind::NotStruck, SILENT.into(), SILENT_REMEDY));
+        }
+        if injector.relay.owners.are_unknown() && injector.relay.has_begun() {
+            supervisor.note("no connection could be traced to an instance, so faults took app/0 for each sender");
         }
         // The command may have struck again through the control API.
         supervisor.faults.heal().await?;
@@ -281,11 +353,12 @@ impl Run<'_> {
             Ending::Exited(0) => None,
             Ending::Interrupted if !is_interrupted => None,
             Ending::Exited(_) | Ending::Silent | Ending::Interrupted => {
-                supervisor.drop_copies();
+                supervisor.drop_expectations();
                 None
             }
         };
         let mut report = supervisor.report(settled).await?;
+        report.is_of_job = code.is_some() && !self.is_service();
         report.interrupted = is_interrupted;
         report.passed &= !is_interrupted;
         Ok(report)

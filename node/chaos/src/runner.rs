@@ -1,5 +1,6 @@
 //! Sets up each run, and cleans up after it however it ends.
 
+use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -7,28 +8,29 @@ use std::rc::Rc;
 
 use seedlog_server::signals::Signals;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::mpsc::unbounded_channel;
+use tokio::sync::mpsc::{unbounded_channel, UnboundedSender};
 use tokio::sync::watch;
 use tokio::task::{spawn_local, LocalSet};
 
-use crate::app::{Addresses, App};
+use crate::app::{App, Environment};
 use crate::cluster::{advertised, public_port, Cluster, Paths};
 use crate::error::ChaosError;
 use crate::faults::Faults;
 use crate::feed::Feeder;
 use crate::injector::Injector;
 use crate::options::Options;
-use crate::relay::Relay;
+use crate::relay::{ProducerLog, Relay};
 use crate::report::Report;
 use crate::run::Run;
 use crate::scratch::{self, Scratch};
-use crate::story::{Line, Story, BROKERS};
+use crate::scripts::Scripts;
+use crate::story::{Story, BROKERS};
 use crate::supervisor::Supervisor;
 use crate::{control, guard};
 
 /// Carries out runs, one after another.
 pub struct Runner {
-    options: Options,
+    options: Rc<Options>,
     story: Story,
     binary: PathBuf,
     /// `None` only while it is dropped.
@@ -48,8 +50,9 @@ impl Drop for Runner {
 }
 
 impl Runner {
-    pub fn new(options: Options, story: Story) -> Result<Runner, ChaosError> {
-        story.check(!options.command.is_empty())?;
+    pub fn new(options: Options, mut story: Story) -> Result<Runner, ChaosError> {
+        story.check(&options)?;
+        story.complete(&options)?;
         if !guard::has_own_proc() {
             return Err(ChaosError::Failed(
                 "/proc is missing, or belongs to another PID namespace".into(),
@@ -68,7 +71,7 @@ impl Runner {
             }
         });
         Ok(Runner {
-            options,
+            options: Rc::new(options),
             story,
             binary,
             runtime: Some(runtime),
@@ -78,6 +81,8 @@ impl Runner {
 
     /// Carries out one run, and prints its report. Returns whether it has passed. `folder` is its place in `--out`.
     pub fn run(&self, seed: Option<u64>, folder: &str) -> Result<bool, ChaosError> {
+        // Only a seed tries the dangerous moments.
+        let seed = seed.or(self.story.duration().filter(|it| it.is_bound).map(|_| 0));
         let scratch = Scratch::create()?;
         let out = self.options.out.as_ref().map(|it| it.join(folder));
         let saved = out
@@ -116,9 +121,11 @@ impl Runner {
             text += "# In another run, some may find no target.\nallow not-struck\n";
         }
         // An earlier run's verdict must not pass for this one's.
-        ["report.json", "timeline.html"]
-            .iter()
-            .for_each(|it| _ = fs::remove_file(out.join(it)));
+        for folder in self.options.out.as_deref().into_iter().chain([out]) {
+            for name in ["report.json", "timeline.html"] {
+                let _ = fs::remove_file(folder.join(name));
+            }
+        }
         let file = fs::create_dir_all(out).and_then(|()| File::create(&path));
         let written = file.and_then(|mut it| it.write_all(text.as_bytes()).map(|()| it));
         written.map_err(ChaosError::io(path.display()))
@@ -135,54 +142,97 @@ impl Runner {
         seed: Option<u64>,
         saved: Option<File>,
     ) -> Result<Report, ChaosError> {
-        let feeds = self.story.lines().filter_map(|line| match line {
-            Line::Feed(it) => Some(Feeder::open(it)),
-            _ => None,
-        });
+        let feeds = self.story.feeds().map(Feeder::open);
         let feeders = feeds.collect::<Result<_, _>>()?;
-        let (relay, (failures, mut failure)) = (Rc::<Relay>::default(), unbounded_channel());
+        let (failures, mut failure) = unbounded_channel();
+        let (supervisor, environment) = self.start(paths, seed, saved, failures)?;
+        let run = Run {
+            supervisor: &supervisor,
+            paths,
+        };
+        let mut outcome = tokio::select! {
+            biased;
+            Some(error) = failure.recv() => Err(error),
+            () = self.signal(2) => Err(ChaosError::Interrupted),
+            outcome = run.carry_out(environment, feeders, self.signal(1)) => outcome,
+        };
+        let injector = &supervisor.faults.injector;
+        for service in injector.app.instances() {
+            service.retire().await;
+        }
+        tokio::select! {
+            biased;
+            () = self.signal(2) => {}
+            () = run.run_after(&mut outcome) => {}
+        }
+        supervisor.scripts.end().await;
+        for service in &injector.cluster.brokers {
+            service.retire().await;
+        }
+        let written = injector
+            .relay
+            .producer_log
+            .take()
+            .map_or(Ok(()), ProducerLog::finish);
+        let report = outcome?;
+        written.map_err(ChaosError::io(paths.logs.join(ProducerLog::NAME).display()))?;
+        Ok(report)
+    }
+
+    /// Starts the brokers and the control API. Returns the application's environment too.
+    fn start(
+        &self,
+        paths: &Paths,
+        seed: Option<u64>,
+        saved: Option<File>,
+        failures: UnboundedSender<ChaosError>,
+    ) -> Result<(Rc<Supervisor>, Environment), ChaosError> {
+        let (relay, state_dir) = (Rc::<Relay>::default(), paths.data.join("state"));
+        fs::create_dir(&state_dir).map_err(ChaosError::io(state_dir.display()))?;
+        let log = self
+            .options
+            .out
+            .as_ref()
+            .map(|_| ProducerLog::create(&paths.logs));
+        relay.producer_log.replace(
+            log.transpose()
+                .map_err(ChaosError::io(paths.logs.display()))?,
+        );
         let control = public_port(&self.options, BROKERS)?;
         let listener = control.listen().map_err(ChaosError::io(format!(
             "cannot listen on {}",
             control.address
         )))?;
+        let cluster = Cluster::start(&self.options, paths, &relay, &failures)?;
+        let token = scratch::token()?;
+        let environment = Environment {
+            binary: paths.binary.clone(),
+            bootstrap: cluster.bootstrap.clone(),
+            variables: self.options.variables.clone(),
+            control: format!("http://{}/{token}", advertised(&self.options, &control)),
+            state_dir,
+        };
+        let of_scripts = Environment {
+            bootstrap: cluster.bootstrap_without_relays(),
+            ..environment.clone()
+        };
         let injector = Injector {
-            cluster: Cluster::start(&self.options, paths, &relay, &failures)?,
+            cluster,
             app: App::default(),
             relay,
             failures,
         };
-        let token = scratch::token()?;
-        let addresses = Addresses {
-            bootstrap: injector.cluster.bootstrap.clone(),
-            control: format!("http://{}/{token}", advertised(&self.options, &control)),
-        };
-        let supervisor = Rc::new(Supervisor::new(
-            Faults::new(injector, saved),
+        let supervisor = Rc::new(Supervisor {
+            options: self.options.clone(),
+            story: self.story.clone(),
             seed,
-            self.story.clone(),
-        ));
+            faults: Faults::new(injector, saved),
+            scripts: Scripts::new(of_scripts, &paths.data),
+            expectations: RefCell::default(),
+            allowed: RefCell::default(),
+            found: RefCell::default(),
+        });
         spawn_local(control::serve(supervisor.clone(), listener, token));
-        let run = Run {
-            options: &self.options,
-            supervisor: &supervisor,
-            paths,
-        };
-        let outcome = tokio::select! {
-            biased;
-            Some(error) = failure.recv() => Err(error),
-            () = self.signal(2) => Err(ChaosError::Interrupted),
-            outcome = run.carry_out(&addresses, feeders, self.signal(1)) => outcome,
-        };
-        let injector = &supervisor.faults.injector;
-        for service in injector
-            .app
-            .service()
-            .iter()
-            .chain(&injector.cluster.brokers)
-        {
-            service.retire().await;
-        }
-        outcome
+        Ok((supervisor, environment))
     }
 }

@@ -13,10 +13,11 @@ use tokio::time::sleep;
 use crate::admin;
 use crate::error::ChaosError;
 use crate::findings::groups::{consumed, lags, Lags};
-use crate::findings::{copies, Settled};
+use crate::findings::{copies, Due, Settled};
 use crate::history::{Commits, FIRST_COMMIT};
 use crate::logs::Log;
-use crate::story::ExpectedCopy;
+use crate::scripts::Printed;
+use crate::story::{Expectation, Relation};
 use crate::supervisor::Supervisor;
 
 const POLL: Duration = Duration::from_millis(200);
@@ -58,28 +59,31 @@ fn log_ends(client: &mut Client) -> Result<Offsets, ClientError> {
 fn backlog(
     client: &mut Client,
     commits: &Commits,
-    expected: &[ExpectedCopy],
-    due: &Offsets,
-) -> Result<Backlog, ClientError> {
+    expected: &[Expectation],
+    printed: &Printed,
+    due: &Due,
+) -> Result<Backlog, ChaosError> {
     let open = admin::open_transactions(client)?.into_iter();
     let mut backlog = Backlog {
         transactions: open
             .map(|it| (it.transactional_id, it.start_time_ms))
             .collect(),
-        lags: lags(client, commits, due)?,
+        lags: lags(client, commits, &due.offsets)?,
         missing: 0,
         has_moved_on: false,
-        awaits_commit: due.values().any(|it| *it > 0)
+        awaits_commit: due.offsets.values().any(|it| *it > 0)
             && consumed(commits).iter().any(|it| it.1.offsets.is_empty()),
     };
     if !backlog.lags.is_empty() {
         return Ok(backlog);
     }
     let mut has_missing_tail = false;
-    for copy in expected {
-        let comparison = copies::compare(client, copy, Some(due))?;
+    for copy in expected.iter().filter(|it| it.relation != Relation::Order) {
+        let comparison = copies::compare(client, copy, printed, Some(due))?;
         backlog.missing += comparison.missing.count;
-        has_missing_tail |= comparison.has_missing_tail();
+        // An outbox may come back to a row long after it has sent later ones.
+        let has_missing_rows = comparison.missing.count > 0 && printed.contains_key(&copy.input);
+        has_missing_tail |= comparison.has_missing_tail() || has_missing_rows;
     }
     if backlog.missing > 0 && !has_missing_tail {
         let (groups, ends) = (consumed(commits), log_ends(client)?);
@@ -95,35 +99,38 @@ fn backlog(
     Ok(backlog)
 }
 
+async fn look(supervisor: &Supervisor, due: Due) -> Result<Backlog, ChaosError> {
+    let printed = supervisor.query_all().await?;
+    let commits = supervisor
+        .faults
+        .injector
+        .relay
+        .history
+        .borrow()
+        .commits
+        .clone();
+    let expected = supervisor.expectations.borrow().clone();
+    let work = move |client: &mut _| backlog(client, &commits, &expected, &printed, &due);
+    supervisor.admin().run(work).await
+}
+
 /// Waits until the application has dealt with all records that exist now, or has made no progress for `limit`.
 pub async fn settle(
     supervisor: &Supervisor,
     limit: Option<Duration>,
 ) -> Result<Settled, ChaosError> {
-    let due = supervisor
-        .admin()
-        .run(|client| Ok(log_ends(client)?))
-        .await?;
+    let due = Due {
+        offsets: supervisor
+            .admin()
+            .run(|client| Ok(log_ends(client)?))
+            .await?,
+        printed: supervisor.query(|it| vec![it.input.clone()]).await?,
+    };
     let (mut last, mut progress_at, mut has_hinted) = (None, Instant::now(), false);
     let (mut old_transactions, mut unblocked_at) = (None::<BTreeSet<_>>, Instant::now());
     loop {
-        let commits = supervisor
-            .faults
-            .injector
-            .relay
-            .history
-            .borrow()
-            .commits
-            .clone();
-        let (expected, ends, began) = (
-            supervisor.copies.borrow().clone(),
-            due.clone(),
-            Instant::now(),
-        );
-        let now = supervisor
-            .admin()
-            .run(move |client| Ok(backlog(client, &commits, &expected, &ends)?))
-            .await?;
+        let began = Instant::now();
+        let now = look(supervisor, due.clone()).await?;
         // A transaction that a fault has left open hides records until its timeout, which is not the consumer's doing.
         let old = old_transactions.get_or_insert_with(|| now.transactions.clone());
         old.retain(|it| now.transactions.contains(it));

@@ -1,5 +1,6 @@
 //! `seedlog chaos`: turns the flags into a story, and runs it for each seed.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -45,10 +46,17 @@ pub struct Chaos {
     #[arg(long, value_name = "N", requires = "command", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     repeat: u32,
-    /// Treat the command as a service: seeds also crash and restart it. After this time the faults end, the command
-    /// catches up, and it gets SIGTERM. Without this flag, the run ends with the command.
+    /// Treat the command as a service, and try each of its dangerous moments three times, for at most this long. The
+    /// faults then end, the command catches up, and it gets SIGTERM. The default seed is 0.
+    #[arg(long, value_name = "TIME", conflicts_with = "duration")]
+    up_to: Option<String>,
+    /// Like --up-to, but the faults last exactly this long, and only a seed or a story brings any. Without either flag,
+    /// the run ends with the command.
     #[arg(long = "for", value_name = "TIME")]
     duration: Option<String>,
+    /// Run so many copies of a service. Each finds its number, from 0 on, in SEEDLOG_INSTANCE.
+    #[arg(long, value_name = "N")]
+    instances: Option<String>,
     /// How long the command may make no progress after the faults. The default is 60s. It is 7s for a group's
     /// first commit, and for missing records that the command has moved past.
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -59,13 +67,28 @@ pub struct Chaos {
     /// Set configs of a group, such as 'mail share.auto.offset.reset=earliest'; may be repeated.
     #[arg(long, value_name = "NAME KEY=VALUE...")]
     group: Vec<String>,
-    /// Write 100 records a second to a topic during the faults: numbered ones, or the lines of a file for `produce
-    /// --format json`.
+    /// Write 100 records a second to a topic during the faults: numbered ones, or the lines of a file. With 'TOPIC
+    /// keys=10', numbered records share ten keys.
     #[arg(long, value_name = "TOPIC[=FILE]")]
     feed: Vec<String>,
-    /// Check the command's output: 'copy INPUT OUTPUT by key|value|header NAME [once]'.
+    /// What a line of a feed's file is: a record as for `produce --format json`, which is the default, or a value.
+    #[arg(long, value_name = "FORMAT", requires = "feed", value_parser = ["json", "lines"])]
+    feed_format: Option<String>,
+    /// Check the command's output: 'copy INPUT OUTPUT by key|value|header NAME [once]', or 'order INPUT OUTPUT by
+    /// value|header NAME'. INPUT and OUTPUT are topics or queries.
     #[arg(long, value_name = "EXPECTATION")]
     expect: Vec<String>,
+    /// Let a shell command stand in for a topic in --expect. It prints one line for each record, which is the key, the
+    /// value or the header that the expectation compares.
+    #[arg(long, value_name = "NAME=COMMAND", value_parser = query)]
+    query: Vec<(String, String)>,
+    /// Run this shell command before each run. Like the application, it finds the run's new directory in
+    /// SEEDLOG_STATE_DIR.
+    #[arg(long, value_name = "COMMAND")]
+    before: Option<OsString>,
+    /// Run this shell command after each run. If it fails, so does the run.
+    #[arg(long, value_name = "COMMAND")]
+    after: Option<OsString>,
     /// Let this kind of finding pass.
     #[arg(long, value_name = "FINDING", value_delimiter = ',')]
     allow: Vec<String>,
@@ -75,7 +98,8 @@ pub struct Chaos {
     /// A broker setting, as for `seedlog start`; may be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     config: Vec<String>,
-    /// Keep report.json, timeline.html, story.chaos and the brokers' logs here. Of several runs, each gets a folder.
+    /// Keep report.json, timeline.html, story.chaos, producers.jsonl and the brokers' logs here. Of several runs, each
+    /// gets a folder.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Address that clients connect to. In a container, give 0.0.0.0.
@@ -106,6 +130,17 @@ fn variable(text: &str) -> Result<String, &'static str> {
     Ok(text.into())
 }
 
+fn query(text: &str) -> Result<(String, String), &'static str> {
+    match text.split_once('=') {
+        Some((name, command))
+            if !name.is_empty() && !name.contains(char::is_whitespace) && !command.trim().is_empty() =>
+        {
+            Ok((name.into(), command.into()))
+        }
+        _ => Err("expected a name, `=` and a command, such as 'rows=sqlite3 shop.db \"select id from invoices\"'"),
+    }
+}
+
 /// The exit code counts even if nobody reads this.
 fn print_error_output(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
@@ -126,12 +161,28 @@ impl Chaos {
             .map(Story::read)
             .transpose()?
             .unwrap_or_default();
-        let feeds = Vec::from_iter(self.feed.iter().map(|it| match it.split_once('=') {
-            Some((topic, file)) if !topic.contains(' ') => format!("{topic} from {file}"),
-            _ => it.clone(),
+        let has_file = |it: &String| {
+            it.contains(" from ") || it.split_once('=').is_some_and(|it| !it.0.contains(' '))
+        };
+        if self.feed_format.is_some() && !self.feed.iter().any(has_file) {
+            let why = "--feed-format: no --feed has a file, as in `--feed orders=events.txt`";
+            return Err(ChaosError::Usage(why.into()));
+        }
+        let format = self.feed_format.as_ref().map(|it| format!("format={it} "));
+        let feeds = Vec::from_iter(self.feed.iter().map(|it| {
+            let words = match it.split_once('=') {
+                Some((topic, file)) if !topic.contains(' ') => format!("{topic} from {file}"),
+                _ => it.trim().into(),
+            };
+            match (words.split_once(' '), &format) {
+                (Some((topic, rest)), Some(format)) => format!("{topic} {format}{rest}"),
+                _ => words,
+            }
         }));
         for (flag, word, values) in [
+            ("--up-to", "duration up to", self.up_to.as_slice()),
             ("--for", "duration", self.duration.as_slice()),
+            ("--instances", "instances", self.instances.as_slice()),
             ("--topic", "topic", &self.topic),
             ("--group", "group", &self.group),
             ("--feed", "feed", &feeds),
@@ -153,8 +204,17 @@ impl Chaos {
         } else {
             self.host.to_string()
         };
+        let queries = BTreeMap::from_iter(self.query.iter().cloned());
+        if queries.len() < self.query.len() {
+            return Err(ChaosError::Usage(
+                "--query: two queries have one name".into(),
+            ));
+        }
         Ok(Options {
             command: self.command.clone(),
+            before: self.before.clone(),
+            after: self.after.clone(),
+            queries,
             variables: self.env.clone(),
             host: self.host,
             advertise: self.advertise.clone().unwrap_or(host),

@@ -250,6 +250,7 @@ impl Client {
             Request::OffsetCommit(_)
             | Request::OffsetFetch(_)
             | Request::ConsumerGroupHeartbeat(_)
+            | Request::JoinGroup(_)
             | Request::LeaveGroup(_)
             | Request::ConsumerGroupDescribe(_)
             | Request::DescribeGroups(_)

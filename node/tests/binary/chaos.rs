@@ -1,5 +1,7 @@
 //! Tests of `seedlog chaos` and the crate `seedlog-test`. The stage `chaos` runs real clients against it.
 
+mod services;
+
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -568,6 +570,22 @@ fn a_run_that_proves_nothing_fails() {
             2,
             "line 1 of the input: expected a JSON object",
         ),
+        (
+            "--feed t=Cargo.toml -- true",
+            2,
+            "`--feed-format lines` takes",
+        ),
+        (
+            "--before false -- true",
+            2,
+            "--before has ended with exit code 1",
+        ),
+        (
+            "--query rows -- true",
+            2,
+            "expected a name, `=` and a command",
+        ),
+        ("--up-to 1m --for 1s -- true", 2, "cannot be used with"),
         ("--topic a/b -- true", 2, "a/b"),
         ("--config num.partition=1", 2, "num.partitions"),
     ] {

@@ -8,8 +8,9 @@ use std::time::Duration;
 use seedlog_net::consumer::TopicPartition;
 
 use super::finding::{Cause, Finding, Seconds};
-use crate::history::{Activity, History, Name, Operation, Strike, Timeline};
+use crate::history::{is_pause, is_refused_for_good, Activity, History, Name, Operation, Strike};
 use crate::kind::Kind;
+use crate::story::{Fault, ProcessFault};
 
 /// A producer sends what it has buffered within about this time.
 const BUFFERED: Duration = Duration::from_secs(1);
@@ -17,6 +18,13 @@ const BUFFERED: Duration = Duration::from_secs(1);
 const TRACED_MAX: usize = 1_000;
 
 type Ranges = Vec<(TopicPartition, Range<i64>)>;
+
+/// Where the application puts its output.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Sink {
+    Topic,
+    Database,
+}
 
 /// What is known about a range of records.
 struct Trace<'a> {
@@ -29,6 +37,7 @@ struct Trace<'a> {
 /// Explains `count` missing inputs, of which these are the first.
 pub fn missing(
     history: &History,
+    sink: Sink,
     count: u64,
     ranges: Ranges,
     summary: impl Fn(u64) -> String,
@@ -54,8 +63,8 @@ pub fn missing(
         .commits
         .share_group_of(&key.topic)
     {
-        Some(group) => trace_in_queue(history, group, key, offsets),
-        None => trace_missing(history, key, offsets),
+        Some(group) => trace_in_queue(history, sink, group, key, offsets),
+        None => trace_missing(history, sink, key, offsets),
     };
     by_cause(count, split, trace, summary)
 }
@@ -82,15 +91,52 @@ pub fn repeated(
              consumer after an abort. If repeats are acceptable, remove `once`."
         }
     };
+    let may_have_zombies = history.workload.has_transactions && history.timeline.starts.len() > 1;
     let trace = |key: &TopicPartition, offsets: &Range<i64>| {
         let mut own = history.timeline.activities_in(key);
         let activity =
             own.find(|it| it.operation == Operation::Produce && it.offsets.end > offsets.start);
+        let pause = activity.filter(|_| may_have_zombies).and_then(|it| {
+            let at = it.origin.at;
+            let is_near = |it: &Strike| {
+                it.covers(at + BUFFERED) || it.covers(at) || it.covers(at.saturating_sub(BUFFERED))
+            };
+            history
+                .timeline
+                .last_strike(|it| is_pause(it) && is_near(it))
+        });
         Trace {
             activity,
-            fault: activity.and_then(|it| history.timeline.cause_of(&it.origin)),
             evidence: "The same input was copied before.".into(),
-            remedy,
+            remedy: if pause.is_some() { FOR_ZOMBIE } else { remedy },
+            fault: pause.or_else(|| history.timeline.cause_of(&activity?.origin)),
+        }
+    };
+    by_cause(count, ranges, trace, summary)
+}
+
+/// Explains `count` repeated rows of a database. The ranges are those of their first inputs.
+pub fn stored_again(
+    history: &History,
+    count: u64,
+    ranges: Ranges,
+    summary: impl Fn(u64) -> String,
+) -> Vec<Finding> {
+    let trace = |key: &TopicPartition, offsets: &Range<i64>| {
+        let own = history.timeline.activities_in(key);
+        let mut fetches = own
+            .filter(|it| it.operation == Operation::Fetch && it.offsets.contains(&offsets.start));
+        let (first, last) = (fetches.next(), fetches.next_back());
+        let evidence = match last {
+            Some(_) => "They were delivered again, and stored again.",
+            None => "They were delivered once.",
+        };
+        Trace {
+            activity: last.or(first),
+            fault: last.and_then(|it| history.timeline.cause_of(&it.origin)),
+            evidence: evidence.into(),
+            remedy: "Give the table a unique key, and ignore a row that it has. Or store the offsets in the \
+                     transaction that stores the rows, and seek to them at each assignment.",
         }
     };
     by_cause(count, ranges, trace, summary)
@@ -98,6 +144,7 @@ pub fn repeated(
 
 fn trace_missing<'a>(
     history: &'a History,
+    sink: Sink,
     key: &TopicPartition,
     offsets: &Range<i64>,
 ) -> Trace<'a> {
@@ -112,29 +159,43 @@ fn trace_missing<'a>(
         it.offsets.is_empty()
             && fetch.is_some_and(|fetch| fetch.origin.incarnation < it.origin.incarnation)
     };
-    let commit = commit.filter(|it| !has_reset(it));
     let is_sent = history.fetches.unsent(key, offsets.clone()).is_empty();
-    let evidence = match commit.map(|it| (it, &it.operation)) {
-        _ if !is_sent => "No client was sent these records.",
+    let from_the_start =
+        "Set auto.offset.reset=earliest, so that a group without an offset begins at the start. \
+                          Check that the application keeps working after an error.";
+    let (evidence, remedy) = match commit.map(|it| (it, &it.operation)) {
+        _ if !is_sent => ("No client was sent these records.", from_the_start),
+        Some((commit, _)) if has_reset(commit) => (
+            "The application was restarted before its first commit, and then began behind these records.",
+            from_the_start,
+        ),
         Some((commit, Operation::Commit(group))) => {
             let lead = format!("Group {group} committed these offsets");
-            return trace_committed(timeline, commit, offsets.end, &lead, &FOR_CONSUMER);
+            let remedies = if sink == Sink::Topic { &FOR_CONSUMER } else { &FOR_DATABASE };
+            return trace_committed(history, [fetch.unwrap_or(commit), commit], offsets.end, &lead, remedies);
         }
-        _ => "They were sent to a consumer, but no group has committed them.",
+        _ => (
+            "They were sent to a consumer, but no group has committed them.",
+            "If the application keeps its own position, move that only once the output is stored. Check that the \
+             application keeps working after an error.",
+        ),
     };
+    let kill = fetch.and_then(|it| timeline.kills.get(&it.origin.incarnation));
     let activity = commit.or(fetch);
     Trace {
         activity,
-        fault: activity.and_then(|it| timeline.cause_of(&it.origin)),
+        fault: kill
+            .cloned()
+            .or_else(|| timeline.cause_of(&activity?.origin)),
         evidence: evidence.into(),
-        remedy: "Set auto.offset.reset=earliest, so that a group without an offset begins at the start. \
-                 Check that the application keeps working after an error.",
+        remedy,
     }
 }
 
 /// Traces missing records of a topic that this share group reads.
 fn trace_in_queue<'a>(
     history: &'a History,
+    sink: Sink,
     group: &Name,
     key: &TopicPartition,
     offsets: &Range<i64>,
@@ -150,7 +211,12 @@ fn trace_in_queue<'a>(
     let (evidence, remedy) = match activity.map(|it| (it, &it.operation)) {
         Some((accept, Operation::Commit(_))) => {
             let lead = format!("Share group {group} accepted these records");
-            return trace_committed(timeline, accept, offsets.end, &lead, &FOR_WORKER);
+            let remedies = if sink == Sink::Topic {
+                &FOR_WORKER
+            } else {
+                &FOR_DATABASE
+            };
+            return trace_committed(history, [accept; 2], offsets.end, &lead, remedies);
         }
         Some((_, Operation::Reject(_))) => (
             format!("Share group {group} rejected these records."),
@@ -200,15 +266,25 @@ const FOR_WORKER: Remedies = Remedies {
                     that each output has the field of its input.",
 };
 
-/// Traces missing records that end at `end`, and that this commit has passed. The evidence begins with `lead`.
+const FOR_DATABASE: Remedies = Remedies {
+    killed: "Commit the database's transaction first, and only then the offsets or the acknowledgements. \
+             Turn auto-commit off.",
+    never_written: "Go on only after the database has stored a record. Check that the query prints each row.",
+};
+
+const FOR_ZOMBIE: &str = "A paused instance has lost its partitions, and has committed all the same. Send the offsets \
+                          with the consumer's own group metadata, so that its generation fences it.";
+
+/// Traces missing records that end at `end`, with the fetch that has sent them and the commit that has passed them. The
+/// evidence begins with `lead`.
 fn trace_committed<'a>(
-    timeline: &Timeline,
-    commit: &'a Activity,
+    history: &History,
+    [fetch, commit]: [&'a Activity; 2],
     end: i64,
     lead: &str,
     remedies: &Remedies,
 ) -> Trace<'a> {
-    let origin = &commit.origin;
+    let (timeline, origin) = (&history.timeline, &commit.origin);
     let is_later = |it: &Activity| {
         (&it.operation, &it.partition, it.origin.incarnation)
             == (&commit.operation, &commit.partition, origin.incarnation)
@@ -216,20 +292,58 @@ fn trace_committed<'a>(
     };
     // A marker may follow the last record.
     let were_last = commit.offsets.end <= end + 1 && !timeline.activities.iter().any(is_later);
-    let kill = timeline.kills.get(&origin.incarnation);
-    let kill = kill.filter(|it| were_last || it.at <= origin.at + BUFFERED);
-    let (sequel, remedy) = match kill {
-        Some(_) => (
+    let held = timeline.last_strike(|it| it.fault == Fault::Hold && it.at <= origin.at + BUFFERED);
+    let has_cut_short = |it: &Strike| {
+        were_last
+            || it.at <= origin.at + BUFFERED
+            || held.as_ref().is_some_and(|held| held.covers(it.at))
+    };
+    let is_between = |it: &Strike| (fetch.origin.at..=origin.at + BUFFERED).contains(&it.at);
+    let abort = timeline.last_strike(|it| {
+        history.workload.has_transactions && is_refused_for_good(it) && is_between(it)
+    });
+    let kill = timeline
+        .kills
+        .get(&origin.incarnation)
+        .filter(|it| has_cut_short(it));
+    let stop = timeline.last_strike(|it| {
+        (it.fault.of_app(), it.incarnation) == (Some(ProcessFault::Stop), Some(origin.incarnation))
+            && has_cut_short(it)
+    });
+    let rebalance = timeline.last_strike(|it| {
+        it.is_rebalance() && (it.covers(origin.at) || (is_between(it) && it.at <= origin.at))
+    });
+    let (fault, sequel, remedy) = match (abort, kill.cloned(), stop, rebalance) {
+        (abort @ Some(_), ..) => (
+            abort,
+            "but the transaction with their output had failed",
+            "After an abort, seek the consumer back to its committed offsets, or create a new one. Commit no \
+             transaction in which a send has failed.",
+        ),
+        (_, kill @ Some(_), ..) => (
+            kill,
             "and the application was killed before it had written their output",
             remedies.killed,
         ),
-        None => ("but their output was never written", remedies.never_written),
+        (.., stop @ Some(_), _) => (
+            stop,
+            "and the application obeyed SIGTERM before it had written their output",
+            "On SIGTERM, finish the records in progress and wait until their output is stored. Close the consumer last.",
+        ),
+        (.., rebalance @ Some(_)) => (
+            rebalance,
+            "and their output was lost in a rebalance",
+            "When partitions are revoked, store the output of their records before the commit, or drop it without one.",
+        ),
+        _ => (
+            timeline.last_strike(|it| it.at <= origin.at),
+            "but their output was never written",
+            remedies.never_written,
+        ),
     };
     Trace {
         activity: Some(commit),
-        fault: kill
-            .cloned()
-            .or_else(|| timeline.last_strike(|it| it.at <= origin.at)),
+        fault,
         evidence: format!("{lead}, {sequel}."),
         remedy,
     }

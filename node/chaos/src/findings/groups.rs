@@ -11,11 +11,10 @@ use seedlog_client::topics::Isolation;
 use seedlog_net::consumer::{Offsets, TopicPartition};
 
 use super::finding::{records, Cause, Finding, Level, Seconds};
-use crate::history::{Commits, Group, History, Name, Operation};
+use crate::history::{Commits, Group, History, Name, Operation, Origin};
 use crate::kind::Kind;
 use crate::logs::Log;
 
-const FEW_COMMITS: u64 = 5;
 const NOTES_MAX: usize = 3;
 
 /// Asks once for each group's offsets and each topic's bounds.
@@ -114,10 +113,13 @@ pub fn skipped(client: &mut Client, history: &History) -> Result<Vec<Finding>, C
 /// The groups that the application consumes. One that takes a new group id at each start abandons its earlier groups.
 pub fn consumed(commits: &Commits) -> Vec<(&Name, &Group)> {
     let groups = commits.groups.iter().filter(|it| it.1.is_consumed());
-    let latest = groups.clone().map(|it| it.1.last_request.incarnation).max();
-    groups
-        .filter(|it| Some(it.1.last_request.incarnation) == latest)
-        .collect()
+    let mut latest = BTreeMap::new();
+    for (_, Group { last_request, .. }) in groups.clone() {
+        let of_instance = latest.entry(last_request.instance).or_default();
+        *of_instance = last_request.incarnation.max(*of_instance);
+    }
+    let is_latest = |it: &Origin| it.incarnation == latest[&it.instance];
+    groups.filter(|it| is_latest(&it.1.last_request)).collect()
 }
 
 /// For each group, the offsets that it has yet to commit, if they have a record.
@@ -151,21 +153,13 @@ pub fn lags(client: &mut Client, commits: &Commits, ends: &Offsets) -> Result<La
     Ok(lags)
 }
 
-/// Says which groups have committed too rarely for the checks to mean much.
+/// Says which groups have never committed.
 pub fn unchecked(history: &History) -> Vec<String> {
-    let rare = consumed(&history.commits)
-        .into_iter()
-        .filter(|it| !it.1.is_share && it.1.commits < FEW_COMMITS);
-    let each = rare
-        .take(NOTES_MAX)
-        .map(|(name, group)| match group.commits {
-            0 => format!("group {name} has never committed, so its progress was not checked"),
-            _ => format!(
-                "group {name} has committed rarely, so few faults have met a commit; \
-             lower its commit interval, or raise --for"
-            ),
-        });
-    each.collect()
+    let groups = consumed(&history.commits).into_iter();
+    let silent = groups.filter(|it| !it.1.is_share && it.1.commits == 0);
+    let note =
+        |(name, _)| format!("group {name} has never committed, so its progress was not checked");
+    silent.take(NOTES_MAX).map(note).collect()
 }
 
 fn stall(name: &str, group: &Group, lag: u64) -> Finding {

@@ -7,30 +7,41 @@ mod copy_causes;
 pub mod exits;
 mod finding;
 pub mod groups;
+mod order;
 mod producers;
 mod settings;
+mod side;
 pub mod transactions;
 
-use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_net::consumer::Offsets;
 
+use crate::error::ChaosError;
 use crate::history::History;
-use crate::story::ExpectedCopy;
+use crate::scripts::Printed;
+use crate::story::{Expectation, Relation};
 pub use finding::{records, Finding, Level, Seconds, Span};
 
 /// What the checks have to go by, apart from the logs.
 pub struct Evidence {
     pub history: History,
-    pub copies: Vec<ExpectedCopy>,
+    pub expectations: Vec<Expectation>,
+    pub printed: Printed,
     pub settled: Option<Settled>,
+}
+
+/// The inputs that existed when the faults ended.
+#[derive(Clone, Debug)]
+pub struct Due {
+    /// The ends of the logs.
+    pub offsets: Offsets,
+    pub printed: Printed,
 }
 
 /// The application has had its time to catch up after the faults.
 #[derive(Debug)]
 pub struct Settled {
-    /// The ends of the logs when the faults ended.
-    pub due: Offsets,
+    pub due: Due,
     /// What its groups had left when its time was over.
     pub lags: groups::Lags,
 }
@@ -42,23 +53,35 @@ pub struct Findings {
     pub unchecked: Vec<String>,
 }
 
-pub fn find(client: &mut Client, evidence: &Evidence) -> Result<Findings, ClientError> {
+pub fn find(client: &mut Client, evidence: &Evidence) -> Result<Findings, ChaosError> {
     let (history, mut findings) = (&evidence.history, Findings::default());
-    findings.found.extend(producers::find(client, history)?);
+    findings
+        .found
+        .extend(producers::find(client, history, &evidence.expectations)?);
     findings.found.extend(groups::skipped(client, history)?);
     if let Some(settled) = &evidence.settled {
         findings.found.extend(groups::stalls(
             client,
             history,
-            &settled.due,
+            &settled.due.offsets,
             &settled.lags,
         )?);
         findings.unchecked.extend(groups::unchecked(history));
     }
-    for copy in &evidence.copies {
-        let comparison =
-            copies::compare(client, copy, evidence.settled.as_ref().map(|it| &it.due))?;
-        findings.found.extend(comparison.findings(copy, history));
+    let (printed, due) = (
+        &evidence.printed,
+        evidence.settled.as_ref().map(|it| &it.due),
+    );
+    for expected in &evidence.expectations {
+        if expected.relation == Relation::Order {
+            order::check(client, expected, printed, history, &mut findings)?;
+            continue;
+        }
+        let comparison = copies::compare(client, expected, printed, due)?;
+        findings
+            .found
+            .extend(comparison.findings(expected, history));
+        findings.unchecked.extend(comparison.ambiguity(expected));
         findings.unchecked.extend(comparison.unchecked);
     }
     findings.found.extend(settings::find(history));

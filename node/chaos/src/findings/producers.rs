@@ -7,10 +7,11 @@ use seedlog_client::routing::Client;
 use seedlog_client::topics::Isolation;
 use seedlog_net::consumer::TopicPartition;
 
-use super::finding::{records, Cause, Finding, Seconds};
-use crate::history::{Activity, Fingerprint, History, Operation, TrackedBatch};
+use super::finding::{records, Cause, Finding, Level, Seconds};
+use crate::history::{Activity, Fingerprint, History, Operation, Strike, TrackedBatch};
 use crate::kind::Kind;
 use crate::logs::Log;
+use crate::story::{Expectation, Relation};
 
 /// The most copies of one record whose places are kept.
 const PLACES_MAX: usize = 4;
@@ -110,20 +111,20 @@ fn was_reprocessed(history: &History, batch: &TrackedBatch, places: &BTreeSet<(i
                 .next()
                 .is_some()
     };
-    history
-        .timeline
-        .activities
-        .iter()
-        .rfind(has_copy)
-        .is_none_or(|copy| {
-            let cause = history.timeline.cause_of(&copy.origin);
-            copy.origin.incarnation != batch.origin.incarnation
-                || cause.is_some_and(|it| it.is_eviction())
-                || history
-                    .fetches
-                    .first_redelivery
-                    .is_some_and(|it| it <= copy.origin.at)
-        })
+    let (timeline, incarnation) = (&history.timeline, batch.origin.incarnation);
+    let mut copies = timeline.activities.iter().filter(has_copy);
+    let (Some(first), Some(last)) = (copies.next(), copies.next_back()) else {
+        return true;
+    };
+    let (first, last) = (&first.origin, &last.origin);
+    let is_between = |it: &Strike| it.is_rebalance() && (first.at..=last.at).contains(&it.at);
+    [first, last].iter().any(|it| it.incarnation != incarnation)
+        || timeline.cause_of(last).is_some_and(|it| it.is_rebalance())
+        || timeline.last_strike(is_between).is_some()
+        || history
+            .fetches
+            .first_redelivery
+            .is_some_and(|it| it <= last.at)
 }
 
 /// Judges one record. Returns the kind of its finding, and its copies.
@@ -189,7 +190,21 @@ fn finding(kind: Kind, batch: &TrackedBatch, count: u64, places: BTreeSet<(i32, 
     finding
 }
 
-pub fn find(client: &mut Client, history: &History) -> Result<Vec<Finding>, ClientError> {
+/// Whether the user expects this topic to get each input at least once, and not exactly once.
+fn takes_repeats(expectations: &[Expectation], topic: &str) -> bool {
+    let has = |relation| {
+        expectations
+            .iter()
+            .any(|it| it.output == topic && it.relation == relation)
+    };
+    has(Relation::Copy) && !has(Relation::CopyOnce)
+}
+
+pub fn find(
+    client: &mut Client,
+    history: &History,
+    expectations: &[Expectation],
+) -> Result<Vec<Finding>, ClientError> {
     let mut by_topic = BTreeMap::<&str, Vec<&TrackedBatch>>::new();
     for batch in &history.produces.batches {
         by_topic
@@ -224,9 +239,13 @@ pub fn find(client: &mut Client, history: &History) -> Result<Vec<Finding>, Clie
                 Kind::GivenUp => !was_killed(history, batch),
                 _ => true,
             });
-            let each = by_kind.into_iter();
-            findings
-                .extend(each.map(|(kind, (count, places))| finding(kind, batch, count, places)));
+            for (kind, (count, places)) in by_kind {
+                let mut finding = finding(kind, batch, count, places);
+                if takes_repeats(expectations, topic) {
+                    finding.level = Level::Warning;
+                }
+                findings.push(finding);
+            }
         }
     }
     Ok(findings)

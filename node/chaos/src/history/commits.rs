@@ -123,6 +123,20 @@ impl Commits {
         group.is_share.then_some(name)
     }
 
+    /// Whether this is an OffsetCommit with only offsets that its group has already.
+    pub(super) fn is_repeated(&self, names: &mut Names, request: &Request) -> bool {
+        let Request::OffsetCommit(request) = request else {
+            return false;
+        };
+        let group = self.groups.get(&request.group_id[..]);
+        request.topics.iter().all(|topic| {
+            topic.partitions.iter().all(|it| {
+                let partition = names.partition(&topic.topic, it.index);
+                partition.and_then(|it| group?.offsets.get(&it)) == Some(&it.offset)
+            })
+        })
+    }
+
     pub(super) fn note_request(&mut self, names: &mut Names, origin: &Origin, request: &Request) {
         let Some((name, is_member)) = group_of(request) else {
             return;

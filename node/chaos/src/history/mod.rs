@@ -4,26 +4,37 @@
 //! hide a finding, but never causes one.
 
 mod acknowledgements;
+mod assignments;
 mod commits;
 mod fetches;
+mod members;
+mod moments;
 mod names;
 mod offset_set;
 mod pending;
 mod produces;
 mod timeline;
+mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
+use assignments::Assignments;
 pub use commits::{Commits, Group, FIRST_COMMIT};
 pub use fetches::Fetches;
+pub use members::Members;
+pub use moments::{is_pause, is_refused_for_good, Moment};
 pub use names::{Name, Names};
 use pending::Outcome;
 pub use pending::{Connection, PendingRequest, Setting};
 pub use produces::{parts, Fingerprint, Produces, TrackedBatch};
+use timeline::ErrorResponse;
 pub use timeline::{Activity, Lane, Operation, Origin, Strike, Timeline};
+pub use workload::Workload;
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
@@ -32,6 +43,13 @@ pub struct History {
     pub produces: Produces,
     pub fetches: Fetches,
     pub commits: Commits,
+    pub members: Members,
+    assignments: Assignments,
+    pub workload: Workload,
+    /// How often faults have met each dangerous moment.
+    pub tries: BTreeMap<Moment, u32>,
+    /// For the moments that a change of partitions completes, the time of the last fault that has counted.
+    counted: BTreeMap<Moment, Duration>,
     /// The first sign of each risky setting.
     pub settings: BTreeMap<(Setting, Name), Activity>,
     /// The client that last took each transactional id.
@@ -39,6 +57,25 @@ pub struct History {
 }
 
 impl History {
+    /// The moments that endanger the application, each with its tries.
+    pub fn moments(&self) -> Vec<(Moment, u32)> {
+        let all = Moment::NAMES.iter().map(|it| it.1);
+        let listed = all.filter(|it| it.endangers(&self.workload, self.timeline.starts.len()));
+        listed
+            .map(|it| (it, self.tries.get(&it).copied().unwrap_or(0)))
+            .collect()
+    }
+
+    /// Records that a fault has struck. [`Timeline::end`] records its end.
+    pub fn strike(&mut self, strike: Strike) -> Arc<Strike> {
+        if let Some(moment) = Moment::met_by(&strike, &self.timeline, &self.workload) {
+            *self.tries.entry(moment).or_default() += 1;
+        }
+        let strike = Arc::new(strike);
+        self.timeline.strike(strike.clone());
+        strike
+    }
+
     /// A request has arrived.
     pub fn request(
         &mut self,
@@ -49,9 +86,14 @@ impl History {
         if *connection.client != *client_id {
             connection.client = timeline::client_name(client_id);
         }
-        let origin = self.timeline.origin(&connection.client);
+        let origin = self
+            .timeline
+            .origin(&connection.client, connection.instance);
+        self.workload.note_request(&origin, &request);
+        self.members.note_request(&self.timeline, &origin, &request);
         self.commits
             .note_request(&mut self.names, &origin, &request);
+        let is_repeated_commit = self.commits.is_repeated(&mut self.names, &request);
         let mut floors = Vec::new();
         match &request {
             Request::Produce(it) => floors = self.produces.floors(&mut self.names, it),
@@ -69,6 +111,7 @@ impl History {
             origin,
             request,
             is_forwarded: false,
+            is_repeated_commit,
             floors,
         }
     }
@@ -80,6 +123,7 @@ impl History {
         call: &PendingRequest,
         response: Option<&Response>,
     ) {
+        let fetched = self.fetches.records;
         let mut outcome = Outcome {
             connection,
             call,
@@ -115,14 +159,48 @@ impl History {
             }
             _ => self.forget_deleted(call, response),
         }
+        if let Some(response) = response {
+            let (now, has_records) = (self.timeline.now(), self.fetches.records > fetched);
+            self.workload
+                .note_response(call, response, has_records, now);
+            self.note_assignment(call, response);
+            self.note_errors(call, response);
+        } else if matches!(&call.request, Request::Produce(it) if it.acks == 0) {
+            self.workload
+                .note_unacknowledged(&call.origin, self.timeline.now());
+        }
+    }
+
+    fn note_assignment(&mut self, call: &PendingRequest, response: &Response) {
+        let (names, timeline) = (&mut self.names, &self.timeline);
+        let change = self
+            .assignments
+            .note_response(names, timeline, call, response);
+        if let Some((moment, at)) = Moment::completed_by(change, &call.origin, timeline) {
+            if self.counted.insert(moment, at) != Some(at) {
+                *self.tries.entry(moment).or_default() += 1;
+            }
+        }
+    }
+
+    fn note_errors(&mut self, call: &PendingRequest, response: &Response) {
         let mut errors = BTreeSet::new();
-        response.inspect(|it| it.for_each_error(|code| _ = errors.insert(code)));
+        response.for_each_error(|code| _ = errors.insert(code));
         // Every new member gets this one.
         errors.remove(&ErrorCode::MemberIdRequired);
         for code in errors {
             let api = call.request.api().name;
             let text = format!("{api} gets {}", code.name());
-            self.timeline.last_error = Some((call.origin.clone(), api, code));
+            let (origin, at) = (call.origin.clone(), self.timeline.now());
+            let error = ErrorResponse {
+                origin,
+                at,
+                api,
+                code,
+            };
+            self.timeline
+                .last_errors
+                .insert(call.origin.instance, error);
             self.timeline
                 .note(Lane::Client(call.origin.client.clone()), text);
         }

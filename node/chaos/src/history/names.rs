@@ -76,7 +76,7 @@ impl Names {
         }
     }
 
-    pub(super) fn topic_of(&self, id: Uuid) -> Option<String> {
+    pub fn topic_of(&self, id: Uuid) -> Option<String> {
         self.topics.get(&id).cloned()
     }
 

@@ -24,12 +24,23 @@ pub enum Setting {
 #[derive(Debug, Default)]
 pub struct Connection {
     pub(super) client: Name,
+    /// The instance of the command that has opened it.
+    pub(super) instance: usize,
     /// The latest fault that has struck a request of this connection.
     pub fault: Option<Arc<Strike>>,
     /// The end of the latest batch that was acknowledged here, for each partition.
     pub(super) acknowledged: BTreeMap<Partition, i64>,
     /// The offsets of each open transaction that a read_uncommitted consumer has got here, by producer id.
     pub(super) transactions: BTreeMap<(Partition, i64), Range<i64>>,
+}
+
+impl Connection {
+    pub fn of(instance: usize) -> Connection {
+        Connection {
+            instance,
+            ..Connection::default()
+        }
+    }
 }
 
 /// A request whose outcome its client does not know yet.
@@ -39,6 +50,8 @@ pub struct PendingRequest {
     pub request: Request,
     /// Whether the broker may have seen it.
     pub is_forwarded: bool,
+    /// Whether it is an OffsetCommit that moves no offset. A crash at it would test nothing.
+    pub is_repeated_commit: bool,
     /// For each batch of a Produce, an offset below which it cannot be appended.
     pub(super) floors: Vec<i64>,
 }

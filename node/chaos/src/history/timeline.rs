@@ -10,7 +10,7 @@ use seedlog_net::consumer::TopicPartition;
 
 use super::names::{Name, Partition};
 use super::offset_set::OffsetSet;
-use crate::story::{Fault, Planned};
+use crate::story::{Cue, Fault, Planned};
 
 /// The most characters of a client id that are kept.
 const CLIENT_ID_CHARS: usize = 64;
@@ -27,7 +27,8 @@ const RECENT: Duration = Duration::from_secs(5);
 pub struct Origin {
     pub client: Name,
     pub at: Duration,
-    /// How often the application had been started again by then.
+    pub instance: usize,
+    /// Names the instance's process. Each start of any instance takes the next number.
     pub incarnation: u32,
 }
 
@@ -56,6 +57,11 @@ pub struct Strike {
     /// The fault's word, such as `crash`.
     pub name: &'static str,
     pub fault: Fault,
+    pub on: Option<Cue>,
+    /// The time that its line gives it.
+    pub lasts: Option<Duration>,
+    /// The incarnation that it has struck, if it has struck the application.
+    pub incarnation: Option<u32>,
     /// Its line, and what it has struck if the line does not say that.
     pub text: String,
     pub lanes: Vec<Lane>,
@@ -63,9 +69,45 @@ pub struct Strike {
 }
 
 impl Strike {
-    pub fn is_eviction(&self) -> bool {
-        matches!(self.fault, Fault::Evict(_))
+    pub fn new(planned: &Planned, at: Duration, lanes: Vec<Lane>) -> Strike {
+        Strike {
+            at,
+            name: planned.name,
+            fault: planned.fault.clone(),
+            on: planned.on,
+            lasts: planned.lasts,
+            incarnation: None,
+            text: planned.text.clone(),
+            lanes,
+            until: OnceLock::new(),
+        }
     }
+
+    /// Whether the fault has changed the members of a group.
+    pub fn is_rebalance(&self) -> bool {
+        matches!(self.fault, Fault::Evict(_) | Fault::Rebalance(_))
+    }
+
+    /// Whether the fault was in effect at this time.
+    pub fn covers(&self, time: Duration) -> bool {
+        self.at <= time && self.until.get().is_none_or(|it| time <= *it)
+    }
+}
+
+/// The latest process of an instance of the command.
+#[derive(Clone, Copy, Debug)]
+pub struct Start {
+    pub incarnation: u32,
+    pub at: Instant,
+}
+
+/// An error that a client has got.
+#[derive(Clone, Debug)]
+pub struct ErrorResponse {
+    pub origin: Origin,
+    pub at: Duration,
+    pub api: &'static str,
+    pub code: ErrorCode,
 }
 
 /// An event that is no fault.
@@ -100,21 +142,24 @@ pub struct Activity {
 pub struct Timeline {
     /// The time of the first request, from which all times count.
     pub began: Option<Instant>,
-    pub incarnation: u32,
+    /// By instance. It is empty without a command.
+    pub starts: BTreeMap<usize, Start>,
     pub strikes: VecDeque<Arc<Strike>>,
     /// How many faults of each name have struck.
     pub counts: BTreeMap<&'static str, u64>,
+    /// How many of those have struck the application.
+    pub app_counts: BTreeMap<&'static str, u64>,
     /// The faults that have killed an incarnation of the application.
     pub kills: BTreeMap<u32, Arc<Strike>>,
     pub notes: VecDeque<Note>,
-    /// The latest request that has got an error, with the name of its API.
-    pub last_error: Option<(Origin, &'static str, ErrorCode)>,
+    /// By instance.
+    pub last_errors: BTreeMap<usize, ErrorResponse>,
     pub activities: VecDeque<Activity>,
     /// Whether older activities were dropped.
     pub is_truncated: bool,
 }
 
-fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, most: usize) {
+pub(super) fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, most: usize) {
     if queue.len() == most {
         queue.pop_front();
     }
@@ -126,28 +171,43 @@ impl Timeline {
         self.began.map(|it| it.elapsed()).unwrap_or_default()
     }
 
-    pub(super) fn origin(&mut self, client: &Name) -> Origin {
+    pub fn incarnation_of(&self, instance: usize) -> u32 {
+        self.starts.get(&instance).map_or(0, |it| it.incarnation)
+    }
+
+    /// Whether the latest process of its instance has sent this request.
+    pub fn is_current(&self, origin: &Origin) -> bool {
+        origin.incarnation == self.incarnation_of(origin.instance)
+    }
+
+    /// Records that a process of this instance starts now.
+    pub fn start(&mut self, instance: usize) {
+        let next = self.starts.values().map(|it| it.incarnation + 1).max();
+        let (incarnation, at) = (next.unwrap_or(0), Instant::now());
+        self.starts.insert(instance, Start { incarnation, at });
+    }
+
+    pub(super) fn origin(&mut self, client: &Name, instance: usize) -> Origin {
         self.began.get_or_insert_with(Instant::now);
         Origin {
             client: client.clone(),
             at: self.now(),
-            incarnation: self.incarnation,
+            instance,
+            incarnation: self.incarnation_of(instance),
         }
     }
 
-    /// Records that a fault strikes now. [`Timeline::end`] records its end.
-    pub fn strike(&mut self, planned: &Planned, text: String, lanes: Vec<Lane>) -> Arc<Strike> {
-        let strike = Arc::new(Strike {
-            at: self.now(),
-            name: planned.name,
-            fault: planned.fault.clone(),
-            text,
-            lanes,
-            until: OnceLock::new(),
-        });
-        *self.counts.entry(planned.name).or_default() += 1;
-        push_bounded(&mut self.strikes, strike.clone(), STRIKES_MAX);
-        strike
+    pub(super) fn strike(&mut self, strike: Arc<Strike>) {
+        *self.counts.entry(strike.name).or_default() += 1;
+        if strike.fault.of_app().is_some() {
+            *self.app_counts.entry(strike.name).or_default() += 1;
+        }
+        // A fault is recorded once it is in effect, so a quicker one may have overtaken it.
+        let position = self.strikes.partition_point(|it| it.at <= strike.at);
+        self.strikes.insert(position, strike);
+        if self.strikes.len() > STRIKES_MAX {
+            self.strikes.pop_front();
+        }
     }
 
     pub fn end(&self, strike: &Strike) {
@@ -156,7 +216,8 @@ impl Timeline {
 
     /// Records that this fault kills the application.
     pub fn kill(&mut self, strike: &Arc<Strike>) {
-        self.kills.insert(self.incarnation, strike.clone());
+        self.kills
+            .extend(strike.incarnation.map(|it| (it, strike.clone())));
         if self.kills.len() > STRIKES_MAX {
             self.kills.pop_first();
         }
@@ -173,7 +234,7 @@ impl Timeline {
             it.at <= origin.at && it.until.get().is_none_or(|it| *it + RECENT >= origin.at)
         };
         let of_members =
-            self.last_strike(|it| is_recent(it) && (it.is_eviction() || it.lanes == [Lane::App]));
+            self.last_strike(|it| is_recent(it) && (it.is_rebalance() || it.lanes == [Lane::App]));
         of_members.or_else(|| self.last_strike(|it| it.at <= origin.at))
     }
 

@@ -3,6 +3,8 @@
 //! The relay decodes a copy of each frame, and forwards the original bytes. It keeps the order of responses, and loses
 //! a request or a response only by closing the connection, as a real network does.
 
+mod owners;
+mod producer_log;
 mod triggers;
 
 use std::cell::RefCell;
@@ -22,14 +24,16 @@ use seedlog_net::tap::{self, Header};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, oneshot, Notify};
+use tokio::sync::{mpsc, oneshot, watch, Notify};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, Instant};
 
 use crate::history::{self, History, Lane, PendingRequest, Strike};
 use crate::refusals::Refusal;
-use crate::story::RequestFault;
-pub use triggers::Hold;
+use crate::story::{RequestFault, Requests};
+use owners::Owners;
+pub use producer_log::ProducerLog;
+pub use triggers::Fired;
 use triggers::{expects_response, RefusedBatches, Trigger, Triggers};
 
 /// The most requests of one connection that wait for their responses.
@@ -42,6 +46,10 @@ const TLS_HELLO: [u8; 2] = [22, 3];
 pub struct Relay {
     pub history: RefCell<History>,
     pub triggers: Triggers,
+    /// The requests that reach no broker for now, once for each fault that holds them.
+    pub held: watch::Sender<Vec<Requests>>,
+    pub owners: Owners,
+    pub producer_log: RefCell<Option<ProducerLog>>,
     first_request: Notify,
 }
 
@@ -72,12 +80,18 @@ impl Relay {
     }
 
     /// Relays the listener's connections to a broker. Each lasts until its client or the broker closes it.
-    pub async fn serve(self: Rc<Self>, listener: TcpListener, broker: SocketAddr) -> Infallible {
+    pub async fn serve(
+        self: Rc<Self>,
+        listener: TcpListener,
+        node: usize,
+        broker: SocketAddr,
+    ) -> Infallible {
         loop {
             let client = accept(&listener).await;
             let connection = Rc::new(Connection {
                 relay: self.clone(),
-                history: RefCell::default(),
+                node,
+                history: history::Connection::of(self.owners.instance_at(&client)).into(),
             });
             // A broken connection concerns only its client.
             spawn_local(async move { drop(connection.relay(client, broker).await) });
@@ -114,6 +128,7 @@ async fn closed(client: &OwnedReadHalf) -> io::Result<()> {
 
 struct Connection {
     relay: Rc<Relay>,
+    node: usize,
     history: RefCell<history::Connection>,
 }
 
@@ -146,6 +161,9 @@ impl Exchange {
                 &self.call,
                 response,
             );
+            if let Some(log) = &mut *self.connection.relay.producer_log.borrow_mut() {
+                log.write(&history, self.connection.node, &self.call, response);
+            }
         }
     }
 
@@ -161,16 +179,39 @@ impl Exchange {
             return;
         };
         let strike = is_of_request.then(|| {
-            let timeline = &mut self.connection.relay.history.borrow_mut().timeline;
+            let history = &mut self.connection.relay.history.borrow_mut();
             let lanes = vec![Lane::Client(self.call.origin.client.clone())];
-            let strike = timeline.strike(&planned, planned.text.clone(), lanes);
+            let strike = Strike::new(&planned, history.timeline.now(), lanes);
+            let strike = history.strike(strike);
             self.connection.history.borrow_mut().fault = Some(strike.clone());
             Struck(self.connection.relay.clone(), strike)
         });
-        let (hold, released) = oneshot::channel();
-        drop(fired.send(hold));
+        let ((_release, released), instance) = (oneshot::channel(), self.call.origin.instance);
+        drop(fired.send(Fired { instance, _release }));
         let _ = released.await;
         drop(strike);
+    }
+
+    /// Lets a fault strike before the broker gets the request, and waits while one holds such requests. Returns false if
+    /// the request is lost, because its sender has ended meanwhile.
+    async fn may_pass(&mut self, client: &OwnedReadHalf) -> bool {
+        let is_struck = self.trigger.as_ref().is_some_and(|it| it.cue.is_before);
+        if is_struck {
+            self.fire().await;
+        }
+        let (relay, call) = (&self.connection.relay, &self.call);
+        let is_free = |held: &Vec<Requests>| !held.iter().any(|it| it.contains(&call.request));
+        if !is_struck && is_free(&relay.held.borrow()) {
+            return true;
+        }
+        let mut held = relay.held.subscribe();
+        tokio::select! {
+            biased;
+            _ = closed(client) => return false,
+            _ = held.wait_for(is_free) => {}
+        }
+        let kills = &relay.history.borrow().timeline.kills;
+        !kills.contains_key(&call.origin.incarnation)
     }
 
     /// Returns the frame for the client, or `None` if the connection must close.
@@ -258,7 +299,10 @@ impl Connection {
             let request = &exchange.call.request;
             exchange.refusal = refused.check(request);
             if exchange.refusal.is_none() {
-                exchange.trigger = self.relay.triggers.take(request);
+                exchange.trigger = self.relay.triggers.take(&exchange.call);
+            }
+            if !exchange.may_pass(client.get_ref()).await {
+                return Ok(());
             }
             match exchange.fault() {
                 Some(RequestFault::LoseRequest) => {
@@ -266,7 +310,7 @@ impl Connection {
                     return Ok(());
                 }
                 Some(RequestFault::Error(it)) if !it.is_forwarded() => {
-                    refused.add(it, request);
+                    refused.add(it, &exchange.call.request);
                     exchange.refusal = Some(it);
                 }
                 _ => {}

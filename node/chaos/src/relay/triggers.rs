@@ -2,30 +2,32 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use seedlog_core::api::{Request, TopicRef};
 use seedlog_core::batch::parse_header;
 use tokio::sync::oneshot;
 
-use crate::history::parts;
-use crate::refusals::{Effect, Refusal};
-use crate::story::{Cue, Fault, Planned, RequestFault};
+use crate::history::{parts, PendingRequest};
+use crate::refusals::Refusal;
+use crate::story::{Cue, Fault, Planned, RequestFault, Requests};
 
-/// How long later batches are refused at most. A client may give the refused batch up, or retry it elsewhere.
-const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The relay holds a response until this is dropped.
-pub type Hold = oneshot::Sender<()>;
+/// A fault's request has come. The relay keeps the request or its response back until this is dropped.
+#[derive(Debug)]
+pub struct Fired {
+    /// The instance of the command that has sent the request.
+    pub instance: usize,
+    pub(super) _release: oneshot::Sender<()>,
+}
 
 #[derive(Debug)]
 pub struct Trigger {
     pub planned: Planned,
-    key: i16,
-    /// How many requests of the API must pass first.
+    pub cue: Cue,
+    /// How many such requests must pass first.
     skips: u32,
     /// Closed if the fault was called off.
-    pub fired: oneshot::Sender<Hold>,
+    pub fired: oneshot::Sender<Fired>,
 }
 
 impl Trigger {
@@ -54,14 +56,14 @@ pub fn expects_response(request: &Request) -> bool {
 pub struct Triggers(RefCell<Vec<Trigger>>);
 
 impl Triggers {
-    /// The receiver gets a [`Hold`] when the request has come. Dropping it calls the fault off.
-    pub fn arm(&self, planned: &Planned, cue: Cue) -> oneshot::Receiver<Hold> {
+    /// Dropping the receiver calls the fault off.
+    pub fn arm(&self, planned: &Planned, cue: Cue) -> oneshot::Receiver<Fired> {
         let (fired, receiver) = oneshot::channel();
         let mut all = self.0.borrow_mut();
         all.retain(|it| !it.fired.is_closed());
         all.push(Trigger {
             planned: planned.clone(),
-            key: cue.key,
+            cue,
             skips: cue.nth - 1,
             fired,
         });
@@ -69,12 +71,16 @@ impl Triggers {
     }
 
     /// Counts a request, and takes the fault that it triggers. If several are due, the others wait for later requests.
-    pub fn take(&self, request: &Request) -> Option<Trigger> {
+    pub fn take(&self, call: &PendingRequest) -> Option<Trigger> {
+        let request = &call.request;
+        let counts = |it: Requests| {
+            it.contains(request) && !(it == Requests::AnyCommit && call.is_repeated_commit)
+        };
         let (mut all, mut due) = (self.0.borrow_mut(), None);
         let of_api = all
             .iter_mut()
             .enumerate()
-            .filter(|it| it.1.key == request.api().key);
+            .filter(|it| counts(it.1.cue.requests));
         for (position, trigger) in of_api {
             if trigger.skips == 0 && !trigger.fired.is_closed() && trigger.applies_to(request) {
                 due.get_or_insert(position);
@@ -120,8 +126,11 @@ impl RefusedBatches {
     /// Notes that the relay refuses this request.
     pub fn add(&mut self, refusal: Refusal, request: &Request) {
         let batches = sequences(request);
-        if refusal.effect == Effect::Retriable && !batches.is_empty() {
-            self.refusal = Some((refusal, Instant::now() + REFUSAL_TIMEOUT));
+        if let Some(time) = refusal
+            .outlasts_request_by()
+            .filter(|_| !batches.is_empty())
+        {
+            self.refusal = Some((refusal, Instant::now() + time));
             self.first_sequences.extend(batches);
         }
     }

@@ -24,20 +24,37 @@ pub fn headline(report: &Report) -> String {
         (false, true) => "passed",
         (false, false) => "FAILED",
     };
-    format!(
-        "{seed}{verdict} after {:.1} s",
-        report.seconds.0.as_secs_f64()
-    )
+    let caveat = match (report.untried().len(), report.moments.len()) {
+        (0, _) => String::new(),
+        _ if !report.passed => String::new(),
+        (untried, all) => format!(", with {untried} of {all} dangerous moments untried"),
+    };
+    let seconds = report.seconds.0.as_secs_f64();
+    format!("{seed}{verdict} after {seconds:.1} s{caveat}")
+}
+
+/// Counts the faults by name. Those of the application come last.
+fn faults(report: &Report) -> String {
+    let of_app = |name| report.app_faults.get(name).copied().unwrap_or(0);
+    let others = report
+        .faults
+        .iter()
+        .map(|(name, count)| (count - of_app(name), name, ""));
+    let of_app = report
+        .app_faults
+        .iter()
+        .map(|(name, count)| (*count, name, " app"));
+    let all = others.chain(of_app).filter(|it| it.0 > 0);
+    let all = Vec::from_iter(all.map(|(count, name, target)| format!("{count} {name}{target}")));
+    if all.is_empty() {
+        "none".into()
+    } else {
+        all.join(", ")
+    }
 }
 
 /// The labelled lines about the whole run.
 pub fn totals(report: &Report) -> Vec<(&'static str, String)> {
-    let faults = Vec::from_iter(
-        report
-            .faults
-            .iter()
-            .map(|(name, count)| format!("{count} {name}")),
-    );
     let it = &report.counts;
     let traffic = format!(
         "{}, {} fetched, {} refetched, {} commit{}",
@@ -47,15 +64,23 @@ pub fn totals(report: &Report) -> Vec<(&'static str, String)> {
         it.commits,
         if it.commits == 1 { "" } else { "s" }
     );
-    let faults = if faults.is_empty() {
-        "none".into()
-    } else {
-        faults.join(", ")
-    };
-    let unchecked = report.unchecked.iter().map(|it| ("note", it.clone()));
-    [("faults", faults), ("traffic", traffic)]
+    let tried = report.moments.iter().filter(|it| *it.1 > 0);
+    let tried = Vec::from_iter(tried.map(|(moment, count)| format!("{count} {}", moment.name())));
+    let mut untried = report.untried().join(", ");
+    if report.is_of_job && !untried.is_empty() {
+        untried += " (--up-to tries them on a service)";
+    }
+    let lines = [
+        ("faults", faults(report)),
+        ("tried", tried.join(", ")),
+        ("untried", untried),
+        ("traffic", traffic),
+    ];
+    let notes = report.unchecked.iter().map(|it| ("note", it.clone()));
+    lines
         .into_iter()
-        .chain(unchecked)
+        .chain(notes)
+        .filter(|it| !it.1.is_empty())
         .collect()
 }
 

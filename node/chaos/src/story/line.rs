@@ -7,6 +7,7 @@ use std::time::Duration;
 use seedlog_core::api::{ConfigChange, NewConfig};
 use seedlog_net::consumer::TopicPartition;
 
+use super::cue::Cue;
 use crate::kind::Kind;
 use crate::refusals::Refusal;
 
@@ -15,14 +16,26 @@ pub const BROKERS: usize = 3;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Line {
-    Duration(Duration),
+    Duration(Length),
+    /// How many copies of the command run at once.
+    Instances(usize),
     Topic(Topic),
     /// Sets configs of a group.
     Group(String, Vec<ConfigChange>),
     Feed(Feed),
-    Expect(ExpectedCopy),
+    /// Says that `--query` must give this name a command.
+    Query(String),
+    Expect(Expectation),
     Allow(Kind),
     Fault(Planned),
+}
+
+/// When the faults end.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Length {
+    pub time: Duration,
+    /// Whether they end sooner, once each dangerous moment has been tried.
+    pub is_bound: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -54,15 +67,29 @@ pub struct Feed {
     pub rate: u32,
     /// Without a file, the records are numbered.
     pub file: Option<PathBuf>,
+    /// The number of keys that numbered records take in turn. Without it, each has its own.
+    pub keys: Option<u64>,
+    /// Whether each line of the file is a value, and not a record in JSON.
+    pub is_lines: bool,
 }
 
-/// The application must write a record to `output` for each record of `input`.
+/// How the application's output must follow its input. Each of the two is a topic or a query.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ExpectedCopy {
+pub struct Expectation {
+    pub relation: Relation,
     pub input: String,
     pub output: String,
     pub by: Field,
-    pub is_once: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Relation {
+    /// Each input has an output.
+    Copy,
+    /// Each input has exactly one output.
+    CopyOnce,
+    /// The first outputs of a key's inputs have the order of those inputs.
+    Order,
 }
 
 /// The part of a record that it shares with its copy.
@@ -97,19 +124,15 @@ pub struct Planned {
     pub lasts: Option<Duration>,
 }
 
-/// The request that a fault waits for.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Cue {
-    pub key: i16,
-    /// It counts from 1.
-    pub nth: u32,
-}
-
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fault {
     Process(ProcessFault, Target),
     MoveLeader(PartitionRef),
     Evict(Members),
+    /// Another member joins this group, and leaves when the fault ends.
+    Rebalance(GroupRef),
+    /// No request like that of the cue reaches a broker until the fault ends.
+    Hold,
     Request(RequestFault),
 }
 
@@ -118,8 +141,19 @@ impl Fault {
     pub fn can_last(&self) -> bool {
         matches!(
             self,
-            Fault::Process(..) | Fault::Request(RequestFault::Delay)
+            Fault::Process(..)
+                | Fault::Rebalance(_)
+                | Fault::Hold
+                | Fault::Request(RequestFault::Delay)
         )
+    }
+
+    /// What the fault does to the application, if it strikes that.
+    pub fn of_app(&self) -> Option<ProcessFault> {
+        match self {
+            Fault::Process(fault, Target::App(_)) => Some(*fault),
+            _ => None,
+        }
     }
 }
 
@@ -132,7 +166,8 @@ pub enum ProcessFault {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Target {
-    App,
+    /// An instance of the command. Without a number it is the sender of the fault's request, or else the first.
+    App(Option<usize>),
     All,
     Node(usize),
     Controller,
@@ -150,13 +185,22 @@ pub enum PartitionRef {
     Any(usize),
 }
 
-/// The member that `evict` strikes.
+#[derive(Clone, Debug, PartialEq)]
+pub enum GroupRef {
+    Named(String),
+    /// The group that this number picks among those with members.
+    Any(usize),
+}
+
+/// The members that `evict` strikes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Members {
     /// A group, and a member's position in the order of member ids.
     Of(String, usize),
     /// The member that this number picks among those of all groups.
     Any(usize),
+    /// All members of one instance of the command.
+    OfApp(Option<usize>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

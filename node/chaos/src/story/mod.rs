@@ -2,6 +2,7 @@
 //!
 //! Files, flags, seeds and the control API all produce lines of this one language. `docs/testing.md` describes it.
 
+mod cue;
 mod line;
 mod parse;
 mod seed;
@@ -9,16 +10,17 @@ mod seed;
 mod tests;
 
 use std::path::Path;
-use std::time::Duration;
 
 use seedlog_base::config::{encoding, file};
 
 use crate::error::ChaosError;
+use crate::options::Options;
+pub(crate) use cue::{Cue, Requests};
 pub(crate) use line::*;
-pub(crate) use parse::parse_lines;
 pub use parse::time;
 use parse::HEADER;
-pub(crate) use seed::Seeded;
+pub(crate) use parse::{parse_fault, parse_lines};
+pub(crate) use seed::{Draws, Seeded};
 
 const FILE_BYTES_MAX: usize = 1 << 20;
 
@@ -27,8 +29,8 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 pub struct Story {
     /// Each line with its text.
     lines: Vec<(String, Line)>,
-    duration: Option<Duration>,
-    has_feed: bool,
+    duration: Option<Length>,
+    instances: Option<usize>,
 }
 
 impl Story {
@@ -60,7 +62,7 @@ impl Story {
     fn push(&mut self, text: String, line: Line) {
         match line {
             Line::Duration(it) => self.duration = Some(it),
-            Line::Feed(_) => self.has_feed = true,
+            Line::Instances(it) => self.instances = Some(it),
             _ => {}
         }
         self.lines.push((text, line));
@@ -79,14 +81,56 @@ impl Story {
     }
 
     /// When the faults end. A later line overrides an earlier one, as a flag does the file.
-    pub(crate) fn duration(&self) -> Option<Duration> {
+    pub(crate) fn duration(&self) -> Option<Length> {
         self.duration
     }
 
+    pub(crate) fn instances(&self) -> usize {
+        self.instances.unwrap_or(1)
+    }
+
+    pub(crate) fn feeds(&self) -> impl Iterator<Item = &Feed> {
+        self.lines().filter_map(|line| match line {
+            Line::Feed(it) => Some(it),
+            _ => None,
+        })
+    }
+
+    /// Adds the lines that the others imply, so that the saved story has them.
+    pub(crate) fn complete(&mut self, options: &Options) -> Result<(), ChaosError> {
+        let mut implied = Vec::from_iter(options.queries.keys().map(|it| format!("query {it}")));
+        let is_declared = |name: &String| {
+            self.lines()
+                .any(|it| matches!(it, Line::Topic(it) if it.name == *name))
+        };
+        if self.duration.is_some_and(|it| it.is_bound) {
+            // Only then does every assignor give a partition to one more member.
+            let partitions = self.instances() + 1;
+            let undeclared = self.feeds().filter(|it| !is_declared(&it.topic));
+            implied
+                .extend(undeclared.map(|it| format!("topic {} partitions={partitions}", it.topic)));
+        }
+        implied.retain(|text| self.lines.iter().all(|it| it.0 != *text));
+        implied.iter().try_for_each(|it| self.add("--query", it))
+    }
+
     /// Refuses a story that cannot come true.
-    pub(crate) fn check(&self, has_command: bool) -> Result<(), ChaosError> {
-        let mut lines = self.lines.iter();
-        lines.try_for_each(|(text, line)| self.check_line(text, line, has_command))
+    pub(crate) fn check(&self, options: &Options) -> Result<(), ChaosError> {
+        for (text, line) in &self.lines {
+            self.check_line(text, line, options)?;
+        }
+        let is_used = |name: &String| {
+            let mut lines = self.lines();
+            lines
+                .any(|it| matches!(it, Line::Expect(it) if [&it.input, &it.output].contains(&name)))
+        };
+        // A test can add its expectation through the control API.
+        match options.queries.keys().find(|it| !is_used(it)) {
+            Some(name) if self.duration.is_some() => Err(ChaosError::Usage(format!(
+                "--query: no expectation names {name}, as `--expect 'copy orders {name} by key'` would"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Refuses a line that cannot come true in a run of this story.
@@ -94,24 +138,64 @@ impl Story {
         &self,
         text: &str,
         line: &Line,
-        has_command: bool,
+        options: &Options,
     ) -> Result<(), ChaosError> {
-        let duration = self.duration();
-        let strikes_app = |it: &Planned| matches!(it.fault, Fault::Process(_, Target::App));
+        let has_command = !options.command.is_empty();
+        let is_query = |name: &String| options.queries.contains_key(name);
         let why = match line {
-            Line::Fault(it) if duration.is_some_and(|end| it.at >= Some(end)) => {
-                "the faults have ended by then"
+            Line::Fault(it) => self.obstacle(it, has_command),
+            Line::Duration(Length { is_bound: true, .. }) | Line::Instances(_) if !has_command => {
+                Some("there is no command")
             }
-            Line::Fault(it) if strikes_app(it) && !has_command => "there is no command",
-            Line::Fault(it) if strikes_app(it) && (it.lasts, duration) == (None, None) => {
-                "the command would never go on; add `for TIME`"
+            Line::Instances(2..) if self.duration.is_none() => {
+                Some("only a service has instances; add --up-to or --for")
             }
-            Line::Expect(_) if has_command && duration.is_none() && self.has_feed => {
-                "a feed goes on until the command ends, so its last records would be missing; add --for"
+            Line::Feed(Feed { topic: name, .. }) | Line::Topic(Topic { name, .. })
+                if is_query(name) =>
+            {
+                Some("a query has that name")
             }
-            _ => return Ok(()),
+            Line::Query(name) if !is_query(name) => Some("give its command with --query"),
+            Line::Expect(it) if it.by == Field::Key && self.feeds().any(|feed| feed.topic == it.input && feed.keys.is_some()) => {
+                Some("the feed's records share their keys, so a repeat could hide a loss; compare them by value")
+            }
+            Line::Expect(_) if has_command && self.duration.is_none() && self.feeds().next().is_some() => Some(
+                "a feed goes on until the command ends, so its last records would be missing; add --up-to or --for",
+            ),
+            Line::Expect(it)
+                if it.relation == Relation::Order && is_query(&it.input) && is_query(&it.output) =>
+            {
+                Some("the keys come from a topic, and both sides are queries")
+            }
+            _ => None,
         };
-        Err(ChaosError::Usage(format!("`{text}`: {why}")))
+        why.map_or(Ok(()), |why| {
+            Err(ChaosError::Usage(format!("`{text}`: {why}")))
+        })
+    }
+
+    /// Why a fault cannot strike in a run of this story.
+    fn obstacle(&self, planned: &Planned, has_command: bool) -> Option<&'static str> {
+        if self
+            .duration
+            .is_some_and(|end| planned.at >= Some(end.time))
+        {
+            return Some("the faults have ended by then");
+        }
+        let (Fault::Process(_, Target::App(instance)) | Fault::Evict(Members::OfApp(instance))) =
+            planned.fault
+        else {
+            return None;
+        };
+        if !has_command {
+            Some("there is no command")
+        } else if instance >= Some(self.instances()) {
+            Some("there is no such instance; they count from 0")
+        } else {
+            let is_endless = planned.fault.can_last() && planned.lasts.is_none();
+            (is_endless && self.duration.is_none())
+                .then_some("the command would never go on; add `for TIME`")
+        }
     }
 
     /// The story as a file.

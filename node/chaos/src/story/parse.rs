@@ -10,6 +10,7 @@ use seedlog_core::api::table::CORE_APIS;
 use seedlog_core::api::NewConfig;
 use seedlog_net::consumer::TopicPartition;
 
+use super::cue::{Cue, Requests};
 use super::line::*;
 use crate::kind::Kind;
 use crate::refusals;
@@ -18,20 +19,34 @@ use crate::refusals;
 pub const HEADER: &str = "chaos 1";
 const TIME_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 const FEED_RATE: u32 = 100;
+const INSTANCES_MAX: usize = 64;
+const ANY_COMMIT: &str = "any-commit";
 
-const FAULTS: [&str; 9] = [
+const FAULTS: [&str; 11] = [
     "crash",
     "stop",
     "pause",
     "move-leader",
     "evict",
+    "rebalance",
+    "hold",
     "lose-request",
     "lose-response",
     "delay",
     "error",
 ];
-const OTHER_LINES: [&str; 8] = [
-    "at", "on", "topic", "group", "feed", "duration", "expect", "allow",
+const OTHER_LINES: [&str; 11] = [
+    "at",
+    "on",
+    "before",
+    "topic",
+    "group",
+    "feed",
+    "duration",
+    "instances",
+    "query",
+    "expect",
+    "allow",
 ];
 const TARGETS: [&str; 9] = [
     "n0",
@@ -94,6 +109,11 @@ pub fn parse_lines(text: &str) -> Result<Vec<(String, Line)>, String> {
         .collect()
 }
 
+/// Parses a fault that a seed has drawn. Returns `None` if its time is beyond what a line can say.
+pub fn parse_fault(text: &str) -> Option<Planned> {
+    planned(&mut Words(text)).ok()
+}
+
 pub fn parse_line(text: &str) -> Result<Line, String> {
     if text.contains(['\n', '\r']) {
         return Err("expected a single line".into());
@@ -103,8 +123,13 @@ pub fn parse_line(text: &str) -> Result<Line, String> {
         "topic" => Line::Topic(topic(&mut words)?),
         "group" => group(&mut words)?,
         "feed" => Line::Feed(feed(&mut words)?),
-        "duration" => Line::Duration(words.time()?),
-        "expect" => Line::Expect(copy(&mut words)?),
+        "duration" => Line::Duration(length(&mut words)?),
+        "instances" => match number(words.next("a number")?, "a number of instances", 1)? {
+            count @ ..=INSTANCES_MAX => Line::Instances(count),
+            _ => return Err(format!("at most {INSTANCES_MAX} instances can run")),
+        },
+        "query" => Line::Query(words.next("a query's name")?.into()),
+        "expect" => Line::Expect(expectation(&mut words)?),
         "allow" => {
             let name = words.choice("a finding", &Kind::NAMES.map(|it| it.0))?;
             let named = Kind::NAMES.iter().find(|it| it.0 == name);
@@ -175,6 +200,15 @@ impl<'a> Words<'a> {
         Ok(PartitionRef::Coordinator(name.into()))
     }
 
+    /// Takes `app` or `app/N`, if that is the next word.
+    fn app(&mut self) -> Result<Option<Option<usize>>, String> {
+        let Some(instance) = self.peek().strip_prefix("app/") else {
+            return Ok(self.take("app").then_some(None));
+        };
+        self.next("")?;
+        Ok(Some(Some(number(instance, "an instance", 0)?)))
+    }
+
     /// Takes `value N`, which seeds a choice.
     fn value(&mut self) -> Result<usize, String> {
         if !self.take("value") {
@@ -238,15 +272,32 @@ fn group(words: &mut Words) -> Result<Line, String> {
     Ok(Line::Group(group.into(), configs))
 }
 
+fn length(words: &mut Words) -> Result<Length, String> {
+    let is_bound = words.take("up");
+    if is_bound {
+        words.choice("the word `to`", &["to"])?;
+    }
+    let time = words.time()?;
+    Ok(Length { time, is_bound })
+}
+
 fn feed(words: &mut Words) -> Result<Feed, String> {
     let mut feed = Feed {
         topic: words.next("a topic")?.into(),
         rate: FEED_RATE,
         file: None,
+        keys: None,
+        is_lines: false,
     };
-    if let Some(rate) = words.peek().strip_prefix("rate=") {
-        feed.rate = number(rate, "a rate", 1)?;
+    while let Some(option) = words.peek().split_once('=') {
         words.next("")?;
+        match option {
+            ("rate", it) => feed.rate = number(it, "a rate", 1)?,
+            ("keys", it) => feed.keys = Some(number(it, "a number of keys", 1)?),
+            ("format", it @ ("json" | "lines")) => feed.is_lines = it == "lines",
+            ("format", it) => return Err(not_among(it, "a format", &["json", "lines"])),
+            (name, _) => return Err(not_among(name, "an option", &["rate", "keys", "format"])),
+        }
     }
     if words.take("from") {
         // The path may have spaces.
@@ -254,11 +305,16 @@ fn feed(words: &mut Words) -> Result<Feed, String> {
         words.next("a file")?;
         words.0 = "";
     }
-    Ok(feed)
+    match feed.file {
+        Some(_) if feed.keys.is_some() => {
+            Err("a file has its own keys, so it takes no `keys`".into())
+        }
+        _ => Ok(feed),
+    }
 }
 
-fn copy(words: &mut Words) -> Result<ExpectedCopy, String> {
-    words.choice("the word `copy`", &["copy"])?;
+fn expectation(words: &mut Words) -> Result<Expectation, String> {
+    let is_order = words.choice("`copy` or `order`", &["copy", "order"])? == "order";
     let (input, output) = (
         words.next("an input topic")?,
         words.next("an output topic")?,
@@ -268,46 +324,40 @@ fn copy(words: &mut Words) -> Result<ExpectedCopy, String> {
     }
     words.choice("`by key`, `by value` or `by header NAME`", &["by"])?;
     let by = match words.choice("a part of a record", &["key", "value", "header"])? {
+        "key" if is_order => {
+            return Err(
+                "the records of a key need `by value` or `by header NAME` to tell them apart"
+                    .into(),
+            )
+        }
         "key" => Field::Key,
         "value" => Field::Value,
         _ => Field::Header(words.next("a header's name")?.into()),
     };
-    Ok(ExpectedCopy {
+    let relation = match () {
+        () if is_order => Relation::Order,
+        () if words.take("once") => Relation::CopyOnce,
+        () => Relation::Copy,
+    };
+    Ok(Expectation {
+        relation,
         input: input.into(),
         output: output.into(),
         by,
-        is_once: words.take("once"),
     })
 }
 
 fn planned(words: &mut Words) -> Result<Planned, String> {
     let at = words.take("at").then(|| words.time()).transpose()?;
     let text = words.0.to_string();
-    let on = words.take("on").then(|| cue(words)).transpose()?;
+    let is_before = words.take("before");
+    let on = (is_before || words.take("on")).then(|| cue(words, is_before));
+    let mut on = on.transpose()?;
     let name = words.choice("a fault", &FAULTS)?;
-    let cue = || {
-        on.ok_or(format!(
-            "`{name}` needs a request, as in `on produce 1 {name}`"
-        ))
-    };
-    let fault = match name {
-        "crash" => Fault::Process(ProcessFault::Crash, target(words)?),
-        "stop" => Fault::Process(ProcessFault::Stop, target(words)?),
-        "pause" => Fault::Process(ProcessFault::Pause, target(words)?),
-        "move-leader" => Fault::MoveLeader(match words.peek() {
-            "" | "value" => PartitionRef::Any(words.value()?),
-            _ if words.take("coordinator") => words.coordinator()?,
-            _ => PartitionRef::Partition(words.partition()?),
-        }),
-        "evict" => Fault::Evict(match words.peek() {
-            "" | "value" => Members::Any(words.value()?),
-            _ => member(words.next("")?),
-        }),
-        "lose-request" => cue().map(|_| Fault::Request(RequestFault::LoseRequest))?,
-        "lose-response" => cue().map(|_| Fault::Request(RequestFault::LoseResponse))?,
-        "delay" => cue().map(|_| Fault::Request(RequestFault::Delay))?,
-        _ => Fault::Request(error(words, cue()?)?),
-    };
+    let fault = fault(name, words, on)?;
+    if let Some(cue) = on.as_mut().filter(|_| fault == Fault::Hold) {
+        cue.is_before = true;
+    }
     let lasts = words.take("for").then(|| words.time()).transpose()?;
     if lasts.is_some() && !fault.can_last() {
         return Err(format!("`{name}` is over at once, so it takes no `for`"));
@@ -322,15 +372,67 @@ fn planned(words: &mut Words) -> Result<Planned, String> {
     })
 }
 
-fn member(word: &str) -> Members {
+/// Parses the words that follow a fault's name.
+fn fault(name: &str, words: &mut Words, on: Option<Cue>) -> Result<Fault, String> {
+    let cue = || match on {
+        Some(it) if it.is_before => Err(format!("`{name}` takes `on`, not `before`")),
+        Some(it) => Ok(it),
+        None => Err(format!(
+            "`{name}` needs a request, as in `on produce 1 {name}`"
+        )),
+    };
+    Ok(match name {
+        "crash" => Fault::Process(ProcessFault::Crash, target(words)?),
+        "stop" => Fault::Process(ProcessFault::Stop, target(words)?),
+        "pause" => Fault::Process(ProcessFault::Pause, target(words)?),
+        "move-leader" => Fault::MoveLeader(match words.peek() {
+            "" | "value" => PartitionRef::Any(words.value()?),
+            _ if words.take("coordinator") => words.coordinator()?,
+            _ => PartitionRef::Partition(words.partition()?),
+        }),
+        "evict" => Fault::Evict(members(words)?),
+        "rebalance" => Fault::Rebalance(match words.peek() {
+            "" | "value" | "for" => GroupRef::Any(words.value()?),
+            _ => GroupRef::Named(words.next("")?.into()),
+        }),
+        "hold" => cue().map(|_| Fault::Hold)?,
+        "lose-request" => cue().map(|_| Fault::Request(RequestFault::LoseRequest))?,
+        "lose-response" => cue().map(|_| Fault::Request(RequestFault::LoseResponse))?,
+        "delay" => cue().map(|_| Fault::Request(RequestFault::Delay))?,
+        _ => Fault::Request(error(words, cue()?)?),
+    })
+}
+
+fn members(words: &mut Words) -> Result<Members, String> {
+    if matches!(words.peek(), "" | "value") {
+        return Ok(Members::Any(words.value()?));
+    }
+    let word = words.next("")?;
+    if word == "members" && words.take("of") {
+        let instance = words.app()?.ok_or("expected `app` after `members of`")?;
+        return Ok(Members::OfApp(instance));
+    }
     let split = word.rsplit_once('/');
     let split = split.and_then(|(group, nth)| Some((group, nth.parse().ok()?)));
     let (group, nth) = split.unwrap_or((word, 0));
-    Members::Of(group.into(), nth)
+    Ok(Members::Of(group.into(), nth))
 }
 
-fn cue(words: &mut Words) -> Result<Cue, String> {
-    let word = words.next("a request, such as produce, fetch or commit,")?;
+fn cue(words: &mut Words, is_before: bool) -> Result<Cue, String> {
+    let requests = requests(words.next("a request, such as produce, fetch or commit,")?)?;
+    let what = "the request's number";
+    let nth = number(words.next(what)?, what, 1)?;
+    Ok(Cue {
+        requests,
+        nth,
+        is_before,
+    })
+}
+
+fn requests(word: &str) -> Result<Requests, String> {
+    if word == ANY_COMMIT {
+        return Ok(Requests::AnyCommit);
+    }
     let alias = API_ALIASES.iter().find(|it| it.0 == word);
     let name = alias.map_or(word, |it| it.1).replace('-', "");
     let Some(api) = CORE_APIS
@@ -338,22 +440,25 @@ fn cue(words: &mut Words) -> Result<Cue, String> {
         .find(|it| it.name.eq_ignore_ascii_case(&name))
     else {
         let names = CORE_APIS.iter().map(|it| it.name);
-        let meant = closest(word, names.chain(API_ALIASES.map(|it| it.0)));
+        let meant = closest(
+            word,
+            names.chain(API_ALIASES.map(|it| it.0)).chain([ANY_COMMIT]),
+        );
         let hint = meant.map_or(
             "try produce, fetch, commit, or Kafka's name of an API".into(),
             |it| format!("did you mean `{it}`?"),
         );
         return Err(format!("expected a request, not `{word}`; {hint}"));
     };
-    let what = "the request's number";
-    let nth = number(words.next(what)?, what, 1)?;
-    Ok(Cue { key: api.key, nth })
+    Ok(Requests::Api(api.key))
 }
 
 fn target(words: &mut Words) -> Result<Target, String> {
+    if let Some(instance) = words.app()? {
+        return Ok(Target::App(instance));
+    }
     Ok(match words.choice("a target", &TARGETS)? {
         "all" => Target::All,
-        "app" => Target::App,
         "controller" => Target::Controller,
         "leader" => Target::Leader(PartitionRef::Partition(words.of()?.partition()?)),
         "follower" => Target::Follower(words.of()?.partition()?),
@@ -363,7 +468,10 @@ fn target(words: &mut Words) -> Result<Target, String> {
 }
 
 fn error(words: &mut Words, cue: Cue) -> Result<RequestFault, String> {
-    let all = Vec::from_iter(refusals::of_api(cue.key));
+    let all = match cue.requests {
+        Requests::Api(key) => Vec::from_iter(refusals::of_api(key)),
+        Requests::AnyCommit => Vec::new(),
+    };
     if all.is_empty() {
         return Err(
             "`error` strikes only produce, fetch, commit, txn-commit, init-producer-id and end-txn"

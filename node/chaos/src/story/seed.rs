@@ -1,6 +1,6 @@
-//! Draws the faults of a seed.
+//! Draws the faults of a seed that come at random times. `aim.rs` adds those that strike a service.
 //!
-//! A correct application survives all of them: errors are retriable, and one broker is struck at a time.
+//! A correct application survives these: errors are retriable, and one broker is struck at a time.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,8 +12,8 @@ use seedlog_core::api::{
     EndTxnRequest, InitProducerIdRequest, OffsetCommitRequest, TxnOffsetCommitRequest,
 };
 
-use super::line::{Line, Planned, BROKERS};
-use super::parse::parse_line;
+use super::line::{Planned, BROKERS};
+use super::parse::parse_fault;
 use crate::refusals::{self, Effect};
 
 const APIS: [(&str, i16); 6] = [
@@ -31,45 +31,45 @@ const SHARE_CUES: [(&str, &str); 2] = [
     ("on commit ", "on share-acknowledge "),
 ];
 
-/// Every seed begins with the first two: an application is most fragile between a commit and its write.
-const APP_FAULTS: [&str; 5] = [
-    "on commit 1 crash",
-    "on produce 1 crash",
-    "crash",
-    "stop",
-    "pause",
-];
-
 /// The time between two faults, in ms.
 const STEP_MS: Range<u64> = 200..800;
 /// The time in which a broker catches up after a fault, in ms.
 const BROKER_RECOVERY_MS: u64 = 1_000;
-/// The time in which the application starts and does some work, in ms.
-const APP_RECOVERY_MS: u64 = 2_000;
+
+/// The random numbers of a seed.
+pub struct Draws(ChaCha8Rng);
+
+impl Draws {
+    /// Each `stream` of a seed has its own numbers.
+    pub fn new(seed: u64, stream: u64) -> Draws {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        random.set_stream(stream);
+        Draws(random)
+    }
+
+    pub fn within(&mut self, range: Range<u64>) -> u64 {
+        range.start + self.0.next_u64() % (range.end - range.start)
+    }
+}
 
 /// An endless sequence of faults, in the order of their times.
 pub struct Seeded {
-    random: ChaCha8Rng,
+    draws: Draws,
     drawn: VecDeque<String>,
     now_ms: u64,
     brokers_free_ms: u64,
-    app_free_ms: u64,
-    app_faults: usize,
+    /// A service gets fewer faults, and no eviction: the rewind after one would hide the mistakes that others aim at.
+    is_service: bool,
 }
 
 impl Seeded {
-    pub fn new(seed: u64, strikes_app: bool) -> Seeded {
+    pub fn new(seed: u64, is_service: bool) -> Seeded {
         let mut seeded = Seeded {
-            random: ChaCha8Rng::seed_from_u64(seed),
+            draws: Draws::new(seed, 0),
             drawn: VecDeque::new(),
             now_ms: 0,
-            app_faults: 0,
             brokers_free_ms: 0,
-            app_free_ms: if strikes_app {
-                APP_RECOVERY_MS / 2
-            } else {
-                u64::MAX
-            },
+            is_service,
         };
         // These wait for the first requests, so that a short test meets faults too.
         for api in APIS {
@@ -83,7 +83,7 @@ impl Seeded {
     }
 
     fn within(&mut self, range: Range<u64>) -> u64 {
-        range.start + self.random.next_u64() % (range.end - range.start)
+        self.draws.within(range)
     }
 
     fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
@@ -110,24 +110,12 @@ impl Seeded {
         format!("{fault} n{node} for {lasts}ms")
     }
 
-    fn app_fault(&mut self) -> String {
-        let fault = match APP_FAULTS.get(self.app_faults) {
-            Some(first) if self.app_faults < 2 => first,
-            _ => self.one_of(&APP_FAULTS),
-        };
-        self.app_faults += 1;
-        let lasts = self.within(100..800);
-        self.app_free_ms = self.now_ms + lasts + APP_RECOVERY_MS;
-        format!("{fault} app for {lasts}ms")
-    }
-
     fn step(&mut self) -> String {
-        self.now_ms += self.within(STEP_MS);
+        self.now_ms += self.within(STEP_MS) * if self.is_service { 2 } else { 1 };
         let fault = match self.within(0..12) {
-            0..=5 if self.now_ms >= self.app_free_ms => self.app_fault(),
             4..=7 if self.now_ms >= self.brokers_free_ms => self.broker_fault(),
             8 => format!("move-leader value {}", self.within(0..1_000)),
-            9 => format!("evict value {}", self.within(0..1_000)),
+            9 if !self.is_service => format!("evict value {}", self.within(0..1_000)),
             _ => {
                 let index = self.one_of(&[0, 0, 0, 0, 1, 1, 2, 3, 4, 5]);
                 self.request_fault(APIS[index], 1)
@@ -146,10 +134,6 @@ impl Iterator for Seeded {
         if let Some((cue, share_cue)) = cues.filter(|_| !text.contains(" error ")) {
             self.drawn.push_front(text.replace(cue, share_cue));
         }
-        match parse_line(&text) {
-            Ok(Line::Fault(planned)) => Some(planned),
-            // Its time is beyond what a line can say.
-            _ => None,
-        }
+        parse_fault(&text)
     }
 }

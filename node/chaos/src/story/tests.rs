@@ -4,6 +4,7 @@ use std::time::Duration;
 use seedlog_core::api::table::CORE_APIS;
 
 use super::*;
+use crate::history::Moment;
 use crate::refusals::{self, Effect};
 
 #[test]
@@ -21,10 +22,12 @@ fn a_story_from_windows_reads_like_any_other() {
         panic!("{story:?}")
     };
     let times = [1_500, 300].map(|it| Some(Duration::from_millis(it)));
-    assert_eq!(
-        ([fault.at, fault.lasts], fault.on),
-        (times, Some(Cue { key: 8, nth: 2 }))
-    );
+    let cue = Cue {
+        requests: Requests::Api(8),
+        nth: 2,
+        is_before: false,
+    };
+    assert_eq!(([fault.at, fault.lasts], fault.on), (times, Some(cue)));
     assert_eq!(feed.file, Some("my in.json".into()));
 }
 
@@ -71,6 +74,17 @@ fn a_mistake_gets_its_line_and_its_cause() {
         ("group mail", "expected CONFIG=VALUE"),
         ("topic orders 3", "expected CONFIG=VALUE, not `3`"),
         ("feed a from", "expected a file"),
+        ("feed a key=3", "did you mean `keys`?"),
+        ("feed a keys=3 from in", "a file has its own keys"),
+        ("feed a format=csv from in", "the choices are json, lines"),
+        ("expect order a b by key", "need `by value`"),
+        ("expect order a b by value once", "not `once`"),
+        ("before produce 1 delay", "takes `on`, not `before`"),
+        ("hold for 1s", "needs a request"),
+        ("on any-commit 1 error NOT_COORDINATOR", "strikes only"),
+        ("crash app/x", "expected an instance"),
+        ("instances 65", "at most 64"),
+        ("duration up 2m", "the word `to`"),
     ] {
         let error = Story::parse(&format!("chaos 1\n\n{line}")).expect_err(line);
         assert!(
@@ -80,6 +94,35 @@ fn a_mistake_gets_its_line_and_its_cause() {
     }
     let error = Story::parse("# A scenario.\nsim 3").expect_err("no story");
     assert_eq!(error, "line 2: a story begins with `chaos 1`");
+}
+
+fn options(has_command: bool) -> Options {
+    Options {
+        command: Vec::from_iter(has_command.then(|| "true".into())),
+        before: None,
+        after: None,
+        queries: [("rows".into(), "true".into())].into(),
+        variables: Vec::new(),
+        host: [127, 0, 0, 1].into(),
+        advertise: String::new(),
+        port: 0,
+        configs: Vec::new(),
+        settle: None,
+        out: None,
+    }
+}
+
+#[test]
+fn a_saved_story_has_its_queries_and_the_partitions_of_its_feeds_once() {
+    let text = "chaos 1\nduration up to 1s\ninstances 2\nfeed a\ntopic b\nfeed b\n";
+    let mut story = Story::parse(text).unwrap();
+    for _ in 0..2 {
+        story.complete(&options(true)).unwrap();
+        assert_eq!(
+            story.text(),
+            format!("{text}query rows\ntopic a partitions=3\n")
+        );
+    }
 }
 
 #[test]
@@ -92,17 +135,43 @@ fn a_story_that_cannot_come_true_is_refused() {
         ),
         ("crash app for 1s", false, "there is no command"),
         ("on commit 1 pause app", true, "add `for TIME`"),
-        ("feed a\nexpect copy a b by key", true, "add --for"),
+        (
+            "feed a\nexpect copy a b by key",
+            true,
+            "add --up-to or --for",
+        ),
+        ("instances 2", true, "add --up-to or --for"),
+        ("duration up to 2m", false, "there is no command"),
+        (
+            "duration 1s\ninstances 2\ncrash app/2",
+            true,
+            "they count from 0",
+        ),
+        ("query outbox", true, "with --query"),
+        (
+            "duration 1s\nfeed a keys=2\nexpect copy a rows by key",
+            true,
+            "by value",
+        ),
+        ("feed rows", true, "a query has that name"),
+        (
+            "duration 1s\nexpect copy a row by key",
+            true,
+            "by key'` would",
+        ),
     ] {
         let story = Story::parse(&format!("chaos 1\n{lines}")).expect(lines);
-        let error = story.check(has_command).expect_err(lines).to_string();
+        let error = story
+            .check(&options(has_command))
+            .expect_err(lines)
+            .to_string();
         assert!(error.ends_with(cause), "{error}");
     }
 }
 
 #[test]
 fn a_seed_fixes_its_faults_and_draws_only_those_that_a_correct_application_survives() {
-    let draw = |seed, strikes_app| Vec::from_iter(Seeded::new(seed, strikes_app).take(200));
+    let draw = |seed, is_service| Vec::from_iter(Seeded::new(seed, is_service).take(200));
     assert_eq!(draw(1, true), draw(1, true));
     assert_ne!(draw(1, true), draw(2, true));
     let mut names = BTreeSet::new();
@@ -124,13 +193,21 @@ fn a_seed_fixes_its_faults_and_draws_only_those_that_a_correct_application_survi
     assert_eq!(names.len(), 9);
 }
 
+fn manual() -> String {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/testing.md");
+    std::fs::read_to_string(path).unwrap()
+}
+
+#[test]
+fn the_manual_lists_every_moment() {
+    for (name, _) in Moment::NAMES {
+        assert!(manual().contains(&format!("\n| `{name}` | ")), "{name}");
+    }
+}
+
 #[test]
 fn the_manual_lists_every_error() {
-    let manual = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/testing.md"
-    ))
-    .unwrap();
+    let manual = manual();
     let mut listed = BTreeSet::new();
     let rows = manual
         .lines()
