@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use seedlog_client::routing::Client;
-use seedlog_net::consumer::TopicPartition;
+use seedlog_net::consumer::{Offsets, TopicPartition};
 
 use super::copy_causes::{self, Sink};
 use super::finding::{records, Finding};
 use super::side::{hash, quote, Entry, Place, Side};
-use super::Due;
 use crate::error::ChaosError;
 use crate::history::History;
 use crate::kind::Kind;
@@ -27,6 +26,14 @@ const QUOTED_MAX: usize = 3;
 const PRINT_ALL: &str =
     "Let the query print a line for each input, also for those that are done. If the application \
                          deletes those, let a trigger copy each row to another table.";
+
+/// The inputs that existed when the faults ended.
+#[derive(Clone, Debug)]
+pub struct Due {
+    /// The ends of the logs.
+    pub offsets: Offsets,
+    pub printed: Printed,
+}
 
 /// Some records, with the places of the first ones.
 #[derive(Debug, Default)]

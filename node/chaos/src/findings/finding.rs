@@ -149,3 +149,10 @@ impl Finding {
         }
     }
 }
+
+#[derive(Debug, Default)]
+pub struct Findings {
+    pub found: Vec<Finding>,
+    /// What could not be checked, and why.
+    pub unchecked: Vec<String>,
+}

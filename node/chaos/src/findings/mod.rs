@@ -14,13 +14,13 @@ mod side;
 pub mod transactions;
 
 use seedlog_client::routing::Client;
-use seedlog_net::consumer::Offsets;
 
 use crate::error::ChaosError;
 use crate::history::History;
 use crate::scripts::Printed;
 use crate::story::{Expectation, Relation};
-pub use finding::{records, Finding, Level, Seconds, Span};
+pub use copies::Due;
+pub use finding::{records, Finding, Findings, Level, Seconds, Span};
 
 /// What the checks have to go by, apart from the logs.
 pub struct Evidence {
@@ -30,27 +30,12 @@ pub struct Evidence {
     pub settled: Option<Settled>,
 }
 
-/// The inputs that existed when the faults ended.
-#[derive(Clone, Debug)]
-pub struct Due {
-    /// The ends of the logs.
-    pub offsets: Offsets,
-    pub printed: Printed,
-}
-
 /// The application has had its time to catch up after the faults.
 #[derive(Debug)]
 pub struct Settled {
     pub due: Due,
     /// What its groups had left when its time was over.
     pub lags: groups::Lags,
-}
-
-#[derive(Debug, Default)]
-pub struct Findings {
-    pub found: Vec<Finding>,
-    /// What could not be checked, and why.
-    pub unchecked: Vec<String>,
 }
 
 pub fn find(client: &mut Client, evidence: &Evidence) -> Result<Findings, ChaosError> {

@@ -176,7 +176,7 @@ fn a_request_before_a_crash_is_lost_and_only_its_sender_dies() {
     let story = tmp.join("story");
     fs::write(
         &story,
-        "chaos 1\ntopic t\nbefore produce 1 crash app for 1ms\nat 0s crash n0 for 1ms",
+        "chaos 1\ntopic t\nbefore produce 1 crash app for 1ms\nat 0s crash follower of t/0 for 1ms",
     )
     .expect("written");
     let script = r#"echo $SEEDLOG_INSTANCE >> starts
