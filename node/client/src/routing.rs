@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::metadata_request;
 
-use crate::connection::{BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT};
+use crate::connection::{with_port, BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT};
 use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::outage;
 use crate::security::Security;
@@ -37,6 +37,8 @@ pub struct Client {
     /// The connection for requests that any broker can serve.
     bootstrap: BrokerConnection,
     connections: BTreeMap<NodeId, BrokerConnection>,
+    /// The other addresses that the client was given. They stand in for `brokers` while that is empty.
+    spare: Vec<String>,
     /// The brokers in the latest metadata. It stays empty until a response lists more than one.
     brokers: BTreeMap<NodeId, String>,
     leaders: BTreeMap<String, BTreeMap<i32, NodeId>>,
@@ -113,13 +115,17 @@ impl Client {
 
     /// Like [`Client::connect`], but gives up on a stalled broker soon, even if it is the only one.
     pub fn connect_quickly(addresses: &str, security: &Security) -> Result<Client, ClientError> {
-        first_reachable(addresses.split(','), security).map(Client::new)
+        let mut client = first_reachable(addresses.split(','), security).map(Client::new)?;
+        let all = addresses.split(',').map(with_port);
+        client.spare = all.filter(|it| it != client.bootstrap.address()).collect();
+        Ok(client)
     }
 
     fn new(bootstrap: BrokerConnection) -> Client {
         Client {
             bootstrap,
             connections: BTreeMap::new(),
+            spare: Vec::new(),
             brokers: BTreeMap::new(),
             leaders: BTreeMap::new(),
             coordinated: None,
@@ -232,6 +238,11 @@ impl Client {
             wait_for_controller()?;
         }
         let response = match request {
+            Request::Metadata(_) | Request::DescribeCluster(_)
+                if self.brokers.is_empty() && !self.spare.is_empty() =>
+            {
+                self.call_any(request)
+            }
             _ if self.brokers.is_empty() => call(&mut self.bootstrap, request),
             Request::Produce(it) => {
                 let topic = &it.topics[0];
@@ -377,9 +388,8 @@ impl Client {
     /// takes long to fail.
     fn switch_bootstrap(&mut self) -> Result<(), ClientError> {
         let bootstrap = self.bootstrap.address();
-        let others = self
-            .brokers
-            .values()
+        let spare = self.spare.iter().filter(|_| self.brokers.is_empty());
+        let others = (self.brokers.values().chain(spare))
             .map(String::as_str)
             .filter(|it| *it != bootstrap);
         self.bootstrap = first_reachable(others.chain([bootstrap]), self.security())

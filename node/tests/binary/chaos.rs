@@ -150,6 +150,20 @@ fn records_outlive_each_fault_of_a_broker() {
 }
 
 #[test]
+fn a_command_goes_on_to_its_next_address_if_a_broker_dies_at_its_first_requests() {
+    let cluster = start_cluster();
+    cluster.fault("topic t").expect("created");
+    for request in ["DescribeCluster", "Metadata"] {
+        let line = format!("before {request} 1 crash n0");
+        cluster.fault(&line).expect("armed");
+        shell(&cluster, "$S topic list | grep -w t");
+        cluster.heal().expect("healed");
+    }
+    let report = cluster.report().expect("read").to_string();
+    assert!(report.contains("2 crash"), "{report}");
+}
+
+#[test]
 fn a_retry_is_a_duplicate_only_if_the_first_attempt_was_written() {
     let cluster = start_cluster();
     cluster.fault("topic t").expect("created");
