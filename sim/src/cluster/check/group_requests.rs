@@ -16,6 +16,8 @@ struct Deletion {
     group: String,
     /// The topics' names and the partitions' indexes; `None` for all.
     keys: Option<Vec<(String, i32)>>,
+    /// The batches below this offset were written before the request came, even if they commit later.
+    log_end: i64,
     /// The base offset of the batch that the deletion has explained.
     used_at: Option<i64>,
 }
@@ -48,7 +50,14 @@ pub fn claim_in(request: &Request) -> Option<(&String, &String, &String)> {
 }
 
 impl GroupRequests {
-    pub fn note_request(&mut self, call: (ConnId, CallId), process: Process, request: &Request) {
+    /// `log_end` returns the end of a group's log in this process.
+    pub fn note_request(
+        &mut self,
+        call: (ConnId, CallId),
+        process: Process,
+        request: &Request,
+        log_end: impl FnOnce(&str) -> i64,
+    ) {
         let (group, keys) = match request {
             Request::OffsetDelete(it) => {
                 let keys = it.topics.iter().flat_map(|topic| {
@@ -67,6 +76,7 @@ impl GroupRequests {
             process,
             group: group.clone(),
             keys,
+            log_end: log_end(group),
             used_at: None,
         }));
         if let (Request::JoinGroup(_), Some((group, instance, member))) =
@@ -105,7 +115,7 @@ impl GroupRequests {
             .deletions
             .iter_mut()
             .filter(names)
-            .filter(|it| it.used_at.is_none_or(|it| it == base));
+            .filter(|it| it.log_end <= base && it.used_at.is_none_or(|it| it == base));
         // An older request without a response may take effect later, while the newest is about to get its own.
         let chosen =
             unused.max_by_key(|it| (it.used_at.is_some(), it.keys.is_none() == is_emptied));

@@ -52,9 +52,16 @@ impl World {
             let claims = &mut self.history.drills.claimed_us;
             claims.insert((group.clone(), instance.clone()), self.now_us);
         }
+        let log_end = |group: &str| {
+            let id = self.history.metadata.offsets_partition_of(group);
+            let offsets = self.monitor.offsets_on(place.node, id);
+            // A follower may yet truncate its log.
+            let led = offsets.filter(|it| it.life == place.life && it.leads.is_some());
+            led.map_or(0, |it| it.end)
+        };
         self.groups
             .requests
-            .note_request(key, (place.node, place.life), request);
+            .note_request(key, (place.node, place.life), request, log_end);
         self.queues.requests.note_request(key, request, self.now_us);
         let shard = &self.nodes[place.node].shards[place.shard];
         let arrival = Arrival {
