@@ -127,7 +127,7 @@ stage http all_but_pages "the HTTP API against its OpenAPI document, while broke
   'broker; held 20 "checks and limits" 900 .ci/http/run'
 stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 33 steps 900 .ci/console/run'
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
-  'broker; held 77 "mistakes, runs and recipes" 2700 .ci/chaos/run'
+  'broker; held 80 "mistakes, runs and recipes" 2700 .ci/chaos/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'
 
 stage fuzz all_but_pages "every decoder, and the planted bugs" fuzz

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 import kafka
-from confluent_kafka import OFFSET_STORED, Consumer, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 from kafka.errors import KafkaError
 
 STOP = threading.Event()
@@ -81,6 +81,9 @@ def aborts_without_a_rewind(is_right: bool) -> None:
     while not STOP.is_set():
         if not (batch := batch_of(consumer)):
             continue
+        # The manual lists two ways in which librdkafka hangs here. The command is started again after an exit.
+        watchdog = threading.Timer(10, os._exit, [0])
+        watchdog.start()
         producer.begin_transaction()
         try:
             for it in batch:
@@ -90,9 +93,13 @@ def aborts_without_a_rewind(is_right: bool) -> None:
             retried(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
             retried(producer.commit_transaction)
         except KafkaException:
+            producer.flush()
             retried(producer.abort_transaction)
             if is_right:
-                consumer.assign([TopicPartition(it.topic, it.partition, OFFSET_STORED) for it in consumer.assignment()])
+                for index, start in {it.partition(): it.offset() for it in reversed(batch)}.items():
+                    consumer.seek(TopicPartition("orders", index or 0, start or 0))
+        finally:
+            watchdog.cancel()
     consumer.close()
 
 
@@ -160,6 +167,18 @@ def buffers_behind_auto_commit(is_right: bool) -> None:
     consumer.close()
 
 
+def retries_out_of_order(is_right: bool) -> None:
+    producer, consumer = Producer({**QUIET, "enable.idempotence": is_right}), subscribed({"enable.auto.commit": False})
+    while not STOP.is_set():
+        until = time.monotonic() + 1
+        while time.monotonic() < until:
+            for it in batch_of(consumer):
+                producer.produce("invoices", it.value(), it.key(), on_delivery=raise_failure)
+        producer.flush()
+        commit(consumer, asynchronous=False)
+    consumer.close()
+
+
 SERVICES: list[Callable[[bool], None]] = [
     auto_commits_unawaited_sends,
     aborts_without_a_rewind,
@@ -167,6 +186,7 @@ SERVICES: list[Callable[[bool], None]] = [
     commits_before_it_stores,
     stores_without_a_unique_key,
     buffers_behind_auto_commit,
+    retries_out_of_order,
 ]
 
 if __name__ == "__main__":

@@ -103,6 +103,8 @@ PAIRS = [
     Pair("Go", "commits_a_transaction_after_a_failed_send", ONCE, "copy", "in which a send has failed"),
     Pair("Go", "handles_one_key_in_parallel", expect("order orders invoices by value", "orders keys=10"), "order",
          "out of order"),
+    Pair("Python", "retries_out_of_order", expect("order orders invoices by value", "orders keys=10"), "order",
+         "enable.idempotence=true"),
 ]
 PAIR_COMMANDS = {
     "Java": java(CLASS_PATH, "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "Pairs"),
@@ -118,6 +120,9 @@ UNUSUAL = {
     "repeats_its_work_with_the_same_timestamps": "topic orders\non produce 3 crash app for 1ms",
     "commits_every_200_records": "duration 3s\nfeed orders",
     "rebalances_cooperatively": "duration 8s\ntopic orders partitions=2\nfeed orders\non commit 1 rebalance billing",
+    # The coordinator restores the dead member, whose session would outlast the settle time.
+    "shares_its_group": "duration 9s\ninstances 2\ntopic orders partitions=2\nfeed orders\n"
+                        "at 5s pause app/1 for 3s\nat 6s crash app/0 for 1ms\nat 7s crash coordinator of billing for 1ms",
     # Its moments are done long before that fault.
     "only_produces": "duration up to 2m\nat 40s crash n0 for 1s",
 }
@@ -229,7 +234,7 @@ def unusual(binary: str, folder: Path) -> None:
         """Returns what is wrong."""
         story = folder / f"{name}.chaos"
         story.write_text(f"chaos 1\n{UNUSUAL[name]}")
-        settle = ["--settle", "10s"] if name.startswith("commits") else []
+        settle = {"commits": ["--settle", "10s"], "shares": ["--settle", "25s"]}.get(name.split("_")[0], [])
         command = [sys.executable, str(HERE / "unusual.py"), name]
         report = chaos(binary, folder / name, ["--story", str(story), *settle], command)
         if not report["passed"]:

@@ -63,6 +63,14 @@ def rebalances_cooperatively() -> None:
     consumer.close()
 
 
+def shares_its_group() -> None:
+    consumer = new_consumer({"auto.commit.interval.ms": 100})
+    consumer.subscribe(["orders"])
+    while not STOP.is_set():
+        consumer.poll(0.1)
+    consumer.close()
+
+
 def repeats_its_work_with_the_same_timestamps() -> None:
     producer = new_producer({"enable.idempotence": False, "retries": 0})
     for number in range(5):
@@ -77,6 +85,7 @@ APPLICATIONS: list[Callable[[], None]] = [
     commits_every_200_records,
     only_produces,
     rebalances_cooperatively,
+    shares_its_group,
     repeats_its_work_with_the_same_timestamps,
 ]
 

@@ -354,7 +354,7 @@ impl Faults {
     /// its application does.
     fn meets_start(&self, planned: &Planned) -> bool {
         let history = self.injector.relay.history.borrow();
-        matches!(planned.fault, Fault::Process(..))
+        matches!(planned.fault, Fault::Process(..) | Fault::MoveLeader(_))
             && history.workload.is_starting(&history.timeline)
     }
 

@@ -1,5 +1,6 @@
 //! Strikes the brokers, the groups and the application, and heals them again.
 
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +10,13 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use seedlog_net::consumer::TopicPartition;
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::sleep;
 
 use crate::admin;
 use crate::app::App;
 use crate::cluster::Cluster;
 use crate::error::ChaosError;
-use crate::history::{Lane, Strike};
+use crate::history::{History, Lane, Strike};
 use crate::membership::{self, Member};
 use crate::process::Service;
 use crate::relay::Relay;
@@ -24,6 +26,7 @@ use crate::story::{
 
 /// The most groups whose members are looked up for one fault.
 const GROUPS_MAX: usize = 100;
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct Injector {
     pub cluster: Cluster,
@@ -231,11 +234,7 @@ impl Injector {
                 }
                 self.restart(service);
             }
-            // Without a coordinator the session ends in its own time.
-            Effect::Joined(member) => {
-                let leave = move |client: &mut Client| Ok(membership::evict(client, &member)?);
-                let _ = self.cluster.admin().run(leave).await;
-            }
+            Effect::Joined(member) => self.leave(member).await,
             Effect::Held(requests) => self.relay.held.send_modify(|all| {
                 let own = all.iter().position(|it| *it == requests);
                 own.map(|it| all.remove(it));
@@ -255,6 +254,29 @@ impl Injector {
     pub async fn expire_members(&self, instance: usize) {
         // Without a coordinator the sessions end in their own time.
         let _ = self.evict_instance(instance).await;
+    }
+
+    /// Keeps removing the members of dead processes. A classic group stores a leave only with its next generation, so a
+    /// new coordinator can restore such a member.
+    pub async fn keep_expiring_members(&self) -> Infallible {
+        loop {
+            sleep(EXPIRY_INTERVAL).await;
+            let groups = self.groups();
+            let list = move |client: &mut Client| Ok(membership::members(client, &groups)?);
+            // After a failure, the next round tries again.
+            for member in self.cluster.admin().run(list).await.unwrap_or_default() {
+                let is_dead = |it: &History| it.members.is_dead(&it.timeline, &member.id);
+                if is_dead(&self.relay.history.borrow()) {
+                    self.leave(member).await;
+                }
+            }
+        }
+    }
+
+    async fn leave(&self, member: Member) {
+        let leave = move |client: &mut Client| Ok(membership::evict(client, &member)?);
+        // Without a coordinator the session ends in its own time.
+        let _ = self.cluster.admin().run(leave).await;
     }
 
     /// Removes all members but those of other instances. Returns the removed ones.

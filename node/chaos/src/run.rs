@@ -268,9 +268,15 @@ impl Run<'_> {
         let Ok(began) = timeout(limit.unwrap_or(SETTLE_TIMEOUT), relay.beginning()).await else {
             return Ok(Ending::Silent);
         };
-        self.aim(length, began + length.time).await;
-        end_faults().await?;
-        settle(self.supervisor, limit).await.map(Ending::Settled)
+        let phases = async {
+            self.aim(length, began + length.time).await;
+            end_faults().await?;
+            settle(self.supervisor, limit).await.map(Ending::Settled)
+        };
+        tokio::select! {
+            ending = phases => ending,
+            never = self.injector().keep_expiring_members() => match never {},
+        }
     }
 
     /// Tries the dangerous moments of a service, if there is a seed. Returns when the faults are to end.
@@ -285,7 +291,7 @@ impl Run<'_> {
         if end == Ok(End::Idle) {
             supervisor.note(format!(
                 "the faults have ended early, because no record was read or written for {}; \
-                 the application needs a steady input, such as --feed without a file or with a long one",
+                 the application has stalled, or lacks a steady input such as --feed without a file or with a long one",
                 humantime::format_duration(idle_max)
             ));
         }

@@ -1,4 +1,4 @@
-//! Tracks which instance of the command each member of a group belongs to.
+//! Tracks which process of the command each member of a group belongs to.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ pub(super) const MEMBERS_MAX: usize = 10_000;
 /// A longer member id is not tracked.
 pub(super) const ID_BYTES_MAX: usize = 1_000;
 
-/// The first request of each member, by member id. A single instance needs none.
+/// The latest request that has named each member, by member id.
 #[derive(Clone, Debug, Default)]
 pub struct Members(BTreeMap<String, Origin>);
 
@@ -26,15 +26,20 @@ fn member_of(request: &Request) -> Option<&String> {
 
 impl Members {
     pub(super) fn note_request(&mut self, timeline: &Timeline, origin: &Origin, request: &Request) {
-        let is_wanted = |id: &&String| {
-            timeline.starts.len() > 1 && id.len() <= ID_BYTES_MAX && !self.0.contains_key(*id)
+        let Some(id) = member_of(request).filter(|it| it.len() <= ID_BYTES_MAX) else {
+            return;
         };
-        if let Some(id) = member_of(request).filter(is_wanted) {
+        if self.0.len() == MEMBERS_MAX {
             self.0.retain(|_, it| timeline.is_current(it));
-            if self.0.len() < MEMBERS_MAX {
-                self.0.insert(id.clone(), origin.clone());
-            }
         }
+        if self.0.len() < MEMBERS_MAX {
+            self.0.insert(id.clone(), origin.clone());
+        }
+    }
+
+    /// Whether this member's process has ended, and its instance has been started again.
+    pub fn is_dead(&self, timeline: &Timeline, id: &str) -> bool {
+        self.0.get(id).is_some_and(|it| !timeline.is_current(it))
     }
 
     /// The ids of the members that the other instances have now.

@@ -16,12 +16,15 @@ use crate::story::{Fault, ProcessFault, RequestFault, Requests};
 const AT_WORK: Duration = Duration::from_secs(5);
 /// A shorter delay reaches few timeouts that programs set.
 const LATE: Duration = Duration::from_secs(2);
+/// So soon after a hold, requests still wait behind each other.
+const QUEUED: Duration = Duration::from_millis(200);
 
 /// In the order in which a seed tries them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(into = "&'static str")]
 pub enum Moment {
     LostResponse,
+    OvertakenRetry,
     Abort,
     CrashAfterCommit,
     CrashBeforeOutput,
@@ -34,6 +37,10 @@ pub enum Moment {
 
 fn is_on_produce(strike: &Strike) -> bool {
     strike.on.is_some_and(|it| it.requests == Requests::PRODUCE)
+}
+
+fn is_hold_of_output(strike: &Strike) -> bool {
+    strike.fault == Fault::Hold && is_on_produce(strike)
 }
 
 pub fn is_pause(strike: &Strike) -> bool {
@@ -54,8 +61,9 @@ impl From<Moment> for &'static str {
 
 impl Moment {
     /// In the order of the variants.
-    pub const NAMES: [(&str, Moment); 9] = [
+    pub const NAMES: [(&str, Moment); 10] = [
         ("lost-response", Moment::LostResponse),
+        ("overtaken-retry", Moment::OvertakenRetry),
         ("abort", Moment::Abort),
         ("crash-after-commit", Moment::CrashAfterCommit),
         ("crash-before-output", Moment::CrashBeforeOutput),
@@ -74,6 +82,7 @@ impl Moment {
     pub(super) fn endangers(self, workload: &Workload, instances: usize) -> bool {
         match self {
             Moment::LostResponse | Moment::LateResponse => workload.awaits_acks,
+            Moment::OvertakenRetry => workload.awaits_acks && workload.lacks_idempotence,
             // Streams rewinds by itself, and by default ends at a send that fails for good.
             Moment::Abort => workload.has_transactions && !workload.is_streams,
             Moment::CrashAfterCommit | Moment::CrashBeforeCommit => {
@@ -97,7 +106,7 @@ impl Moment {
             let found = timeline.last_strike(|it| it.covers(strike.at) && is_meant(it));
             found.is_some()
         };
-        let is_output_held = lasts(&|it| it.fault == Fault::Hold && is_on_produce(it));
+        let is_output_held = lasts(&is_hold_of_output);
         let worked_at = strike
             .incarnation
             .map_or(workload.worked_at(), |it| workload.worked_in(it));
@@ -111,6 +120,14 @@ impl Moment {
                 (is_on_produce(strike) && is_long).then_some(Moment::LateResponse)
             }
             _ if is_refused_for_good(strike) => Some(Moment::Abort),
+            (Fault::Request(RequestFault::Error(it)), _) => {
+                let is_queued = |held: &Strike| {
+                    is_hold_of_output(held) && held.covers(strike.at.saturating_sub(QUEUED))
+                };
+                let has_queue = timeline.last_strike(is_queued).is_some();
+                (is_on_produce(strike) && it.effect == Effect::Retriable && has_queue)
+                    .then_some(Moment::OvertakenRetry)
+            }
             (_, Some(ProcessFault::Crash)) => match strike.on {
                 Some(on) if on.requests.are_commits() && on.is_before => {
                     Some(Moment::CrashBeforeCommit)

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use seedlog_client::error::first_error;
 use seedlog_core::api::{Request, Response};
+use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded::CONSUMER;
 
 use super::pending::PendingRequest;
+use super::produces::parts;
 use super::timeline::{push_bounded, Origin, Timeline};
 use crate::story::Requests;
 
@@ -34,6 +36,8 @@ pub struct Workload {
     pub produces: bool,
     /// Whether a Produce has waited for its response.
     pub awaits_acks: bool,
+    /// Whether a batch has had no producer id.
+    pub lacks_idempotence: bool,
     pub has_transactions: bool,
     pub fetches: bool,
     pub has_consumer_group: bool,
@@ -120,6 +124,9 @@ impl Workload {
             Request::Produce(it) => {
                 self.produces = true;
                 self.awaits_acks |= it.acks != 0;
+                let mut headers =
+                    parts(it).filter_map(|it| parse_header(it.1.records.as_deref()?).ok());
+                self.lacks_idempotence |= headers.any(|it| !it.has_producer());
                 self.has_transactions |= it.transactional_id.is_some();
             }
             Request::Fetch(_) => self.fetches = true,
