@@ -121,8 +121,8 @@ UNUSUAL = {
     "commits_every_200_records": "duration 3s\nfeed orders",
     "rebalances_cooperatively": "duration 8s\ntopic orders partitions=2\nfeed orders\non commit 1 rebalance billing",
     # The coordinator restores the dead member, whose session would outlast the settle time.
-    "shares_its_group": "duration 9s\ninstances 2\ntopic orders partitions=2\nfeed orders\n"
-                        "at 5s pause app/1 for 3s\nat 6s crash app/0 for 1ms\nat 7s crash coordinator of billing for 1ms",
+    "shares_its_group": "duration 9s\ninstances 2\ntopic orders partitions=2\nfeed orders\nat 5s pause app/1 for 3s\n"
+                        "at 6s crash app/0 for 1ms\nat 7s crash coordinator of billing for 1ms",
     # Its moments are done long before that fault.
     "only_produces": "duration up to 2m\nat 40s crash n0 for 1s",
 }
