@@ -148,7 +148,7 @@ def stores_without_a_unique_key(is_right: bool) -> None:
     consumer, db = pure_consumer(), database()
     db.execute(f"create table if not exists invoices (id text {'primary key' if is_right else ''})")
     while not STOP.is_set():
-        keys = [(it.key.decode(),) for batch in consumer.poll(100).values() for it in batch]
+        keys = [(it.key.decode(),) for batch in consumer.poll(1000).values() for it in batch]
         with db:
             db.executemany("insert or ignore into invoices values (?)", keys)
     consumer.close()
@@ -159,7 +159,7 @@ def buffers_behind_auto_commit(is_right: bool) -> None:
     while not STOP.is_set():
         buffer, until = [], time.monotonic() + 2
         while time.monotonic() < until and not STOP.is_set():
-            buffer += [it for batch in consumer.poll(100).values() for it in batch]
+            buffer += [it for batch in consumer.poll(1000).values() for it in batch]
         for sent in [producer.send("invoices", it.value, it.key) for it in buffer]:
             sent.get()
         if is_right:
