@@ -166,7 +166,10 @@ impl Aim {
                 self.wait_for(patience, self.now(), |it| it.written_at)
                     .await;
             }
-            Moment::OvertakenRetry => self.overtake_retry(patience).await?,
+            Moment::OvertakenRetry => {
+                let line = "on produce 1 error NOT_LEADER_OR_FOLLOWER for 500ms";
+                self.strike(line, patience).await?.ended().await;
+            }
             Moment::LateResponse => {
                 let line = format!(
                     "on produce 1 delay for {}ms",
@@ -228,16 +231,6 @@ impl Aim {
         } else {
             "fetch"
         }
-    }
-
-    /// Lets requests queue up, and refuses the first. A broker writes the others before its retry.
-    async fn overtake_retry(&self, patience: Duration) -> Option<()> {
-        let _held = self.strike("on produce 1 hold for 500ms", patience).await?;
-        self.strike("on produce 1 error NOT_LEADER_OR_FOLLOWER", patience)
-            .await?;
-        self.wait_for(patience, self.now(), |it| it.written_at)
-            .await;
-        Some(())
     }
 
     /// Lets an instance have records whose output is not stored. Returns its name as a target, and the fault that holds

@@ -15,10 +15,12 @@ use tokio::time::{sleep, sleep_until, timeout, Instant};
 use crate::error::ChaosError;
 use crate::injector::{Active, Injector};
 use crate::relay::Fired;
-use crate::story::{parse_fault, Fault, Planned, Seeded};
+use crate::story::{parse_fault, Fault, Length, Planned, Seeded};
 
 /// The most written faults that may wait, or have failed to strike.
 const NOT_STRUCK_MAX: usize = 10_000;
+/// A service with a steady input has stalled if it reads and writes nothing for so long.
+const STALLED: Duration = Duration::from_secs(2);
 /// How long a written fault waits for its target, which another fault may have taken down.
 const TARGET_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(50);
@@ -299,7 +301,7 @@ impl Faults {
                 return false;
             }
         };
-        if planned.fault.can_last() {
+        if planned.fault.can_last() || planned.lasts.is_some() {
             task.last(planned.lasts).await;
         }
         if let Some(active) = active {
@@ -358,8 +360,15 @@ impl Faults {
             && history.workload.is_starting(&history.timeline)
     }
 
-    /// Schedules a seed's faults, each when its time has come.
-    pub fn follow(self: &Rc<Self>, seed: u64, is_service: bool) {
+    /// Whether the application has read or written records just now.
+    fn is_at_work(&self) -> bool {
+        let worked_at = self.injector.relay.history.borrow().workload.worked_at();
+        worked_at.is_some_and(|it| it + STALLED >= self.now())
+    }
+
+    /// Schedules a seed's faults, each when its time has come. `service` is their length, if the command is a service.
+    pub fn follow(self: &Rc<Self>, seed: u64, service: Option<Length>) {
+        let (is_service, is_bound) = (service.is_some(), service.is_some_and(|it| it.is_bound));
         let (this, task, seeded) = (self.clone(), self.task(), Seeded::new(seed, is_service));
         let (mut seeded, mut latest) = (seeded.peekable(), BTreeMap::<_, JoinHandle<()>>::new());
         // Faults must not pile up for an API that the application does not use.
@@ -381,7 +390,9 @@ impl Faults {
                 let began = this.injector.relay.beginning().await;
                 for planned in seeded {
                     sleep_until(began + planned.at.unwrap_or_default()).await;
-                    if !(is_service && this.meets_start(&planned)) {
+                    // Further faults could keep a slow client from ever reaching its next dangerous moment.
+                    let is_stalled = is_bound && !this.is_at_work();
+                    if !(is_stalled || (is_service && this.meets_start(&planned))) {
                         spawn(&this, planned);
                     }
                 }

@@ -1,5 +1,7 @@
 //! Strikes the brokers, the groups and the application, and heals them again.
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use crate::admin;
 use crate::app::App;
 use crate::cluster::Cluster;
 use crate::error::ChaosError;
-use crate::history::{History, Lane, Strike};
+use crate::history::{push_bounded, History, Lane, Strike};
 use crate::membership::{self, Member};
 use crate::process::Service;
 use crate::relay::Relay;
@@ -26,11 +28,14 @@ use crate::story::{
 
 /// The most groups whose members are looked up for one fault.
 const GROUPS_MAX: usize = 100;
+const REMOVED_MAX: usize = 100;
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct Injector {
     pub cluster: Cluster,
     pub relay: Rc<Relay>,
+    /// The latest members that faults have removed from classic groups. A client that rejoins gets a new id there.
+    pub removed: RefCell<VecDeque<String>>,
     pub app: App,
     /// An error here ends the run.
     pub failures: UnboundedSender<ChaosError>,
@@ -234,7 +239,10 @@ impl Injector {
                 }
                 self.restart(service);
             }
-            Effect::Joined(member) => self.leave(member).await,
+            Effect::Joined(member) => {
+                self.note_removed(&member);
+                self.leave(member).await
+            }
             Effect::Held(requests) => self.relay.held.send_modify(|all| {
                 let own = all.iter().position(|it| *it == requests);
                 own.map(|it| all.remove(it));
@@ -256,8 +264,8 @@ impl Injector {
         let _ = self.evict_instance(instance).await;
     }
 
-    /// Keeps removing the members of dead processes. A classic group stores a leave only with its next generation, so a
-    /// new coordinator can restore such a member.
+    /// Keeps removing the members that no client has any more. A classic group stores a leave only with its next
+    /// generation, so a new coordinator can restore such a member.
     pub async fn keep_expiring_members(&self) -> Infallible {
         loop {
             sleep(EXPIRY_INTERVAL).await;
@@ -266,10 +274,22 @@ impl Injector {
             // After a failure, the next round tries again.
             for member in self.cluster.admin().run(list).await.unwrap_or_default() {
                 let is_dead = |it: &History| it.members.is_dead(&it.timeline, &member.id);
-                if is_dead(&self.relay.history.borrow()) {
+                if is_dead(&self.relay.history.borrow())
+                    || self.removed.borrow().contains(&member.id)
+                {
                     self.leave(member).await;
                 }
             }
+        }
+    }
+
+    fn note_removed(&self, member: &Member) {
+        if member.is_classic() {
+            push_bounded(
+                &mut self.removed.borrow_mut(),
+                member.id.clone(),
+                REMOVED_MAX,
+            );
         }
     }
 
@@ -411,6 +431,7 @@ impl Injector {
                 all.pop().map_or_else(|| cannot("it is in no group"), Ok)?
             }
         };
+        self.note_removed(&member);
         let detail = format!("client {} of group {}", member.client, member.group);
         let lanes = vec![Lane::client(&member.client)];
         Ok(self.record(Strike::new(planned, at, lanes), &detail))

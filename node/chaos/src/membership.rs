@@ -36,6 +36,12 @@ pub struct Member {
     topics: Vec<String>,
 }
 
+impl Member {
+    pub fn is_classic(&self) -> bool {
+        self.protocol == "classic"
+    }
+}
+
 /// The members of these groups. Those of one group are in the order of their ids.
 pub fn members(client: &mut Client, groups: &[String]) -> Result<Vec<Member>, ClientError> {
     let mut all = Vec::new();
@@ -62,7 +68,7 @@ pub fn members(client: &mut Client, groups: &[String]) -> Result<Vec<Member>, Cl
 pub fn evict(client: &mut Client, member: &Member) -> Result<(), ClientError> {
     let (group_id, member_id) = (member.group.clone(), member.id.clone());
     client.find_coordinator(&group_id)?;
-    let request = if member.protocol == "classic" {
+    let request = if member.is_classic() {
         let members = vec![LeavingMember {
             member_id,
             group_instance_id: None,
@@ -99,7 +105,7 @@ pub fn join_beside(client: &mut Client, other: &Member) -> Result<Member, ChaosE
         return Err(ChaosError::Failed(why));
     }
     client.find_coordinator(group)?;
-    let id = if other.protocol == "classic" {
+    let id = if other.is_classic() {
         join_classic(client, other)?
     } else {
         let id = scratch::token()?;

@@ -152,7 +152,9 @@ impl Run<'_> {
     async fn schedule(&self, lines: Vec<Line>) -> Result<(), ChaosError> {
         self.apply(lines).await?;
         if let Some(seed) = self.supervisor.seed {
-            self.supervisor.faults.follow(seed, self.is_service());
+            let length = self.supervisor.story.duration();
+            let service = length.filter(|_| self.is_service());
+            self.supervisor.faults.follow(seed, service);
         }
         Ok(())
     }

@@ -220,6 +220,7 @@ impl Runner {
             cluster,
             app: App::default(),
             relay,
+            removed: RefCell::default(),
             failures,
         };
         let supervisor = Rc::new(Supervisor {

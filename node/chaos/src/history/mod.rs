@@ -33,7 +33,7 @@ use pending::Outcome;
 pub use pending::{Connection, PendingRequest, Setting};
 pub use produces::{parts, Fingerprint, Produces, TrackedBatch};
 use timeline::ErrorResponse;
-pub use timeline::{Activity, Lane, Operation, Origin, Strike, Timeline};
+pub use timeline::{push_bounded, Activity, Lane, Operation, Origin, Strike, Timeline};
 pub use workload::Workload;
 
 #[derive(Clone, Debug, Default)]

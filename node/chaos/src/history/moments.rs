@@ -16,8 +16,8 @@ use crate::story::{Fault, ProcessFault, RequestFault, Requests};
 const AT_WORK: Duration = Duration::from_secs(5);
 /// A shorter delay reaches few timeouts that programs set.
 const LATE: Duration = Duration::from_secs(2);
-/// So soon after a hold, requests still wait behind each other.
-const QUEUED: Duration = Duration::from_millis(200);
+/// While a refusal takes so long, a producer sends its next batches.
+const OVERTAKEN: Duration = Duration::from_millis(200);
 
 /// In the order in which a seed tries them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -37,10 +37,6 @@ pub enum Moment {
 
 fn is_on_produce(strike: &Strike) -> bool {
     strike.on.is_some_and(|it| it.requests == Requests::PRODUCE)
-}
-
-fn is_hold_of_output(strike: &Strike) -> bool {
-    strike.fault == Fault::Hold && is_on_produce(strike)
 }
 
 pub fn is_pause(strike: &Strike) -> bool {
@@ -106,7 +102,7 @@ impl Moment {
             let found = timeline.last_strike(|it| it.covers(strike.at) && is_meant(it));
             found.is_some()
         };
-        let is_output_held = lasts(&is_hold_of_output);
+        let is_output_held = lasts(&|it| it.fault == Fault::Hold && is_on_produce(it));
         let worked_at = strike
             .incarnation
             .map_or(workload.worked_at(), |it| workload.worked_in(it));
@@ -121,11 +117,8 @@ impl Moment {
             }
             _ if is_refused_for_good(strike) => Some(Moment::Abort),
             (Fault::Request(RequestFault::Error(it)), _) => {
-                let is_queued = |held: &Strike| {
-                    is_hold_of_output(held) && held.covers(strike.at.saturating_sub(QUEUED))
-                };
-                let has_queue = timeline.last_strike(is_queued).is_some();
-                (is_on_produce(strike) && it.effect == Effect::Retriable && has_queue)
+                let is_slow = strike.lasts >= Some(OVERTAKEN);
+                (is_on_produce(strike) && it.effect == Effect::Retriable && is_slow)
                     .then_some(Moment::OvertakenRetry)
             }
             (_, Some(ProcessFault::Crash)) => match strike.on {

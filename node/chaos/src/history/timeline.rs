@@ -159,7 +159,7 @@ pub struct Timeline {
     pub is_truncated: bool,
 }
 
-pub(super) fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, most: usize) {
+pub fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, most: usize) {
     if queue.len() == most {
         queue.pop_front();
     }

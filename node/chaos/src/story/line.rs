@@ -137,7 +137,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Whether the fault takes a `for`.
+    /// Whether the fault lasts until all faults end, unless it has a `for`.
     pub fn can_last(&self) -> bool {
         matches!(
             self,

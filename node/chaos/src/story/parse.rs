@@ -359,7 +359,8 @@ fn planned(words: &mut Words) -> Result<Planned, String> {
         cue.is_before = true;
     }
     let lasts = words.take("for").then(|| words.time()).transpose()?;
-    if lasts.is_some() && !fault.can_last() {
+    let is_error = matches!(fault, Fault::Request(RequestFault::Error(_)));
+    if lasts.is_some() && !fault.can_last() && !is_error {
         return Err(format!("`{name}` is over at once, so it takes no `for`"));
     }
     Ok(Planned {
