@@ -79,7 +79,7 @@ bulk() {
   matching() { cargo test --workspace --lib --test all -- "$@" 2>&1 | tee -a "$scratch/bulk" | grep -vE ' Running |^running|^test result: ok|^$'; }
   FULL_SEARCH=1 matching ::exploration::
   SEEDS=200 matching seeds::seeds_hold replicas::tests:: --skip storage::
-  SEEDS=48 matching cluster::tests::seeds_ determinism::a_plan_has_one_hash
+  SEEDS=96 matching cluster::tests::seeds_ determinism::a_plan_has_one_hash
   counted 16 "$(grep -cE '^test .* ok$' "$scratch/bulk")" tests
 }
 

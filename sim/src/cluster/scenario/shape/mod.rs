@@ -48,6 +48,11 @@ fn has_feature(seed: u64, name: &str) -> bool {
     has(seed, name, 3)
 }
 
+/// Whether all general faults of this seed leave the cluster available.
+fn has_harmless_faults(seed: u64) -> bool {
+    seed % 25 == 7
+}
+
 impl Plan {
     fn without_faults(seed: u64, draw: &mut Choices) -> Plan {
         let brokers = draw.pick(&[1, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7]);
@@ -201,7 +206,10 @@ impl Plan {
             plan.add_local_faults(&mut draw);
         }
         plan.aim_at_files(&mut Choices::new(seed, "cluster-files", 0));
-        plan.depose_controller(&mut Choices::new(seed, "cluster-deposal", 0));
+        let deposal = &mut Choices::new(seed, "cluster-deposal", 0);
+        if brokers > 1 && !deposal.chance(1, 4) {
+            plan.depose_controller(deposal.between(1_000, 4_000), deposal);
+        }
         plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
@@ -213,6 +221,10 @@ impl Plan {
         }
         if has_feature(seed, "queues") {
             plan.add_queues(&mut Choices::new(seed, "cluster-queues", 0));
+        }
+        // The features and variants remove many early faults. A plan with few faults is meant to be quiet.
+        if brokers > 1 && plan.faults.len() > 10 && !has_harmless_faults(seed) {
+            plan.depose_controller(plan.chaos_ms - 1_600, deposal);
         }
         plan.add_fork(&mut draw);
         plan.add_wide_topic(&mut Choices::new(seed, "cluster-wide", 0));
@@ -324,11 +336,7 @@ impl Plan {
     }
 
     /// Makes a controller append records that no voter gets, and replaces it. It may crash as it truncates them.
-    fn depose_controller(&mut self, draw: &mut Choices) {
-        if self.brokers == 1 || draw.chance(1, 4) {
-            return;
-        }
-        let at_ms = draw.between(1_000, 4_000);
+    fn depose_controller(&mut self, at_ms: u64, draw: &mut Choices) {
         let end = draw.pick(&[Kind::Crash, Kind::PowerLoss]);
         let steps = [
             (0, Kind::Isolate, Target::Controller, 1_500),
@@ -386,7 +394,7 @@ impl Plan {
         }
         // These operators keep moving leaders, which makes writes fail.
         self.sustained &= u64::from(self.operator + self.mover + self.balancer == 0);
-        if self.seed % 25 == 7 {
+        if has_harmless_faults(self.seed) {
             (self.operator, self.balancer) = (0, 0);
             for fault in &mut self.faults {
                 fault.kind = draw.pick(&[
