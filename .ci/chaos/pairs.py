@@ -67,11 +67,14 @@ def auto_commits_unawaited_sends(is_right: bool) -> None:
 
 
 def aborts_without_a_rewind(is_right: bool) -> None:
-    def retried(call: Callable[..., None], *args: Any) -> None:
+    def retried(call: Callable[..., Any], *args: Any) -> Any:
         while True:
             try:
                 return call(*args)
             except KafkaException as error:
+                # The command is started again, with a new producer.
+                if error.args[0].fatal():
+                    os._exit(0)
                 if not error.args[0].retriable():
                     raise
 
@@ -81,7 +84,7 @@ def aborts_without_a_rewind(is_right: bool) -> None:
     while not STOP.is_set():
         if not (batch := batch_of(consumer)):
             continue
-        # The manual lists two ways in which librdkafka hangs here. The command is started again after an exit.
+        # The manual lists two ways in which librdkafka hangs here.
         watchdog = threading.Timer(10, os._exit, [0])
         watchdog.start()
         producer.begin_transaction()
@@ -93,7 +96,7 @@ def aborts_without_a_rewind(is_right: bool) -> None:
             retried(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
             retried(producer.commit_transaction)
         except KafkaException:
-            producer.flush()
+            retried(producer.flush)
             retried(producer.abort_transaction)
             if is_right:
                 for index, start in {it.partition(): it.offset() for it in reversed(batch)}.items():
