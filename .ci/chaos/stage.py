@@ -87,7 +87,8 @@ AT_LEAST_ONCE = expect("copy orders invoices by key")
 ONCE = expect("copy orders invoices by key once")
 PAIRS = [
     Pair("Java", "accepts_before_its_threads_finish",
-         [*AT_LEAST_ONCE, "--group", "billing share.auto.offset.reset=earliest"], "copy", "accepted these records"),
+         [*AT_LEAST_ONCE, "--group", "billing share.auto.offset.reset=earliest share.delivery.count.limit=25"],
+         "copy", "accepted these records"),
     Pair("KafkaJS", "does_not_await_its_sends", AT_LEAST_ONCE, "copy", "killed before it had written"),
     Pair("Python", "marks_its_outbox_early", [*expect("copy outbox invoices by key"), *query("outbox")], "copy",
          "Mark a row as sent only after"),
