@@ -191,10 +191,11 @@ def faulty(binary: str, folder: Path) -> None:
         list(pool.map(lambda it: catch(binary, folder, it), MISTAKES))
 
 
-def run_pairs(
-    binary: str, folder: Path, form: str, judge: Callable[[Pair, dict[str, Any]], bool], seeds_max: int
-) -> None:
-    """Runs one form of each service with the manual's first command. Only after a miss does it try further seeds."""
+def run_pairs(binary: str, folder: Path, form: str, judge: Callable[[Pair, dict[str, Any]], bool]) -> None:
+    """Runs one form of each service with the manual's first command."""
+    # One run may miss a mistake or a moment. A measurement counts that miss.
+    seeds_max = 1 if "INVOCATIONS" in os.environ else 3
+
     def run(pair: Pair, nth: int) -> str:
         """Returns what is wrong."""
         command = [*PAIR_COMMANDS[pair.client], pair.name, form]
@@ -208,6 +209,9 @@ def run_pairs(
                 return ""
             kept = shutil.copytree(folder / name, TOOLS / "failed" / name)
             print(f"   {name}: wrong verdict after {report['seconds']:.0f} s", flush=True)
+            # An accused twin gets no second try.
+            if form == "right" and not report["passed"]:
+                break
         return f"{report['text']}\nIts files are in {kept}."
 
     first, only = int(os.environ.get("FIRST_SEED", 0)), os.environ.get("ONLY", "")
@@ -222,12 +226,11 @@ def wrong(binary: str, folder: Path) -> None:
         errors = [it for it in report["findings"] if (it["level"], it["kind"]) == ("error", pair.kind)]
         return any(pair.words in it["summary"] + it["evidence"] + it["remedy"] for it in errors)
 
-    # One run may miss a mistake. A measurement counts that miss.
-    run_pairs(binary, folder, "wrong", is_caught, 1 if "INVOCATIONS" in os.environ else 3)
+    run_pairs(binary, folder, "wrong", is_caught)
 
 
 def twins(binary: str, folder: Path) -> None:
-    run_pairs(binary, folder, "right", lambda _, report: report["passed"] and all(report["moments"].values()), 1)
+    run_pairs(binary, folder, "right", lambda _, report: report["passed"] and all(report["moments"].values()))
 
 
 def unusual(binary: str, folder: Path) -> None:

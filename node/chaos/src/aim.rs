@@ -22,8 +22,9 @@ const WAITS: [u64; 3] = [7, 14, 35];
 const DELAYS_MS: [u64; 3] = [5_500, 2_500, 3_500];
 /// The longest time for which output is held until a commit.
 const HOLD_MAX: Duration = Duration::from_secs(15);
-/// A run with a bound ends its faults if the application reads and writes nothing for so long.
-pub const IDLE_MAX: Duration = Duration::from_secs(30);
+/// A run with a bound ends its faults if the application reads and writes nothing for so long. A member whose leave was
+/// lost holds its group up for a session of 45 s.
+pub const IDLE_MAX: Duration = Duration::from_secs(50);
 /// The time in which a program shows all that it does, and the least time for which its output is held.
 const SHORT: Duration = Duration::from_secs(1);
 /// A member of a classic group sends a heartbeat within this time, and has rejoined.
