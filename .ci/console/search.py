@@ -28,6 +28,8 @@ def fill(shop: Shop) -> None:
 
 def needle(viewer: Viewer) -> None:
     viewer.open("topic", name="wide")
+    # The page before may have 50 records too.
+    viewer.sees(f'"id": {RECORDS - PARTITIONS},')
     expect(viewer.values).to_have_count(50)
     viewer.page.keyboard.press("/")
     viewer.page.keyboard.type(f"user.id = {WANTED} and köln\n")
