@@ -44,6 +44,9 @@ def main(binary: str) -> None:
         # schemathesis leaves out the route from which it has read the document.
         (served.folder / "document.json").write_text(json.dumps(document))
         output([binary, "acl", "mode", "log", "-b", served.kafka_address])
+        # The document's example resends the letters of this group.
+        output([binary, "group", "config", "mail", "errors.deadletterqueue.topic.name=dlq.mail",
+                "-b", served.kafka_address])
         producer = open_transaction(served.kafka_address, TRANSACTION, "held", [0], 600_000)
         responses = fuzz(served, served.folder / "document.json")
         del producer
