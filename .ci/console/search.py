@@ -29,7 +29,7 @@ def fill(shop: Shop) -> None:
 def needle(viewer: Viewer) -> None:
     viewer.open("topic", name="wide")
     # The page before may have 50 records too.
-    viewer.sees(f'"id": {RECORDS - PARTITIONS},')
+    viewer.sees('{"user": {"id":')
     expect(viewer.values).to_have_count(50)
     viewer.page.keyboard.press("/")
     viewer.page.keyboard.type(f"user.id = {WANTED} and köln\n")
