@@ -56,10 +56,11 @@ pub struct Vote {
 
 impl Vote {
     /// Whether this vote may be sent, given that `durable` is on disk. A status names the durable voters, so it does
-    /// not wait for a newer set.
+    /// not wait for a newer set. It does wait for a cluster's first set, without which a node cannot be recovered.
     pub fn is_covered_by(&self, durable: &Vote) -> bool {
-        (self.epoch, self.voted_for, self.is_voter)
-            == (durable.epoch, durable.voted_for, durable.is_voter)
+        let has_voters = |it: &Vote| it.voters.epoch > 0 || it.voters.is_founded;
+        let key = |it: &Vote| (it.epoch, it.voted_for, it.is_voter, has_voters(it));
+        key(self) == key(durable)
     }
 }
 

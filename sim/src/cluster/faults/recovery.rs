@@ -5,8 +5,7 @@
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::{decode_records, Record};
 use seedlog_core::metadata::METADATA;
-use seedlog_core::shard::Takeover;
-use seedlog_core::shard::LOCAL_STORE;
+use seedlog_core::shard::{RecoveryRefusal, Takeover, LOCAL_STORE};
 
 use super::damaged_files::log_of;
 use crate::choices::Choices;
@@ -54,23 +53,22 @@ impl World {
         restarted: &Restarted,
         disk: &mut SimDisk,
         keep: &[NodeId],
-    ) -> Option<()> {
+    ) -> Result<(), RecoveryRefusal> {
         let node = &self.nodes[node];
         let ids = self.nodes.iter().map(|it| it.id);
         let lost = Vec::from_iter(ids.filter(|it| *it != node.id && !keep.contains(it)));
         let takeover = Takeover::new(
-            disk.bytes(LOCAL_STORE)?,
+            disk.bytes(LOCAL_STORE).unwrap_or_default(),
             node.id,
             node.directory(),
-            metadata_end(restarted)?,
+            metadata_end(restarted).ok_or(RecoveryRefusal::NoCluster)?,
             keep,
             &lost,
-        )
-        .ok()?;
+        )?;
         for (offset, page) in takeover.writes {
             disk.patch(LOCAL_STORE, offset as usize, &page);
         }
-        Some(())
+        Ok(())
     }
 
     /// Draws the surviving voters, up to half of all. Each is a broker with an undamaged directory, and most often
@@ -109,16 +107,22 @@ impl World {
             .map(|it| (*it, self.restart_on(*it, disks[*it].clone())));
         let longest = restarted.max_by_key(|(_, it)| metadata_end(it));
         let longest = longest.filter(|(_, it)| has_whole_snapshot(it));
-        let taken = longest.and_then(|(first, restarted)| {
+        let taken = longest.map(|(first, restarted)| {
             let others = survivors.iter().filter(|it| **it != first);
             let keep = Vec::from_iter(others.map(|it| self.nodes[*it].id));
             self.take_over(first, &restarted, &mut disks[first], &keep)
         });
-        if taken.is_none() && self.now_us + RETRY_US < self.plan.chaos_ms * 1_000 {
+        require!(
+            taken != Some(Err(RecoveryRefusal::NoCluster)),
+            "recovery",
+            "a survivor has metadata, but does not know its cluster's voters"
+        );
+        let is_taken = taken == Some(Ok(()));
+        if !is_taken && self.now_us + RETRY_US < self.plan.chaos_ms * 1_000 {
             self.after(RETRY_US, Event::LoseQuorum(value));
             return Ok(());
         }
-        if taken.is_none() {
+        if !is_taken {
             self.findings
                 .not_as_planned
                 .push("lose-quorum: no voter could take the cluster over".into());

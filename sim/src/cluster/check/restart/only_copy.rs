@@ -158,8 +158,8 @@ impl World {
     fn restart_alone(&self, node: usize, mut disk: SimDisk) -> Restarted {
         let restarted = self.restart_on(node, disk.clone());
         match self.take_over(node, &restarted, &mut disk, &[]) {
-            Some(()) => self.restart_on(node, disk),
-            None => restarted,
+            Ok(()) => self.restart_on(node, disk),
+            Err(_) => restarted,
         }
     }
 
