@@ -1,8 +1,8 @@
-//! Sets up the allocator and returns its free memory to the system. Also asks Linux for the memory limit, and whether a
+//! Sets up the allocator and returns its free memory to the system. Also asks the system for the memory limit, and whether a
 //! page is cached.
 #![allow(
     unsafe_code,
-    reason = "glibc's options, mimalloc's purge and mincore can be reached through C interfaces only"
+    reason = "glibc's options, mimalloc's purge, sysconf and mincore can be reached through C interfaces only"
 )]
 
 use std::fs::{self, File};
@@ -83,8 +83,9 @@ fn cgroup_limit(root: &Path, groups: &str) -> Option<u64> {
 
 /// Bytes of memory that this process may use: the machine's, or its container's limit.
 pub fn limit() -> u64 {
-    let machine = rustix::system::sysinfo();
-    let machine = (machine.totalram as u64).saturating_mul(machine.mem_unit.into());
+    // SAFETY: it takes no pointer.
+    let pages = u64::try_from(unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) }).unwrap_or(u64::MAX);
+    let machine = pages.saturating_mul(rustix::param::page_size() as u64);
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     cgroup_limit(Path::new("/sys/fs/cgroup"), &groups).map_or(machine, |it| it.min(machine))
 }

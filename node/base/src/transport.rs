@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 
 use bytes::BufMut;
-use rustix::net::{sendmsg, SendFlags};
+use rustix::net::sendmsg;
 use rustls::Connection;
 use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
@@ -28,7 +28,7 @@ impl Nonblocking<'_> {
                 self.0,
                 slices,
                 &mut Default::default(),
-                SendFlags::NOSIGNAL,
+                crate::os::MSG_NOSIGNAL,
             )?),
             other => other,
         }

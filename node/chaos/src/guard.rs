@@ -10,11 +10,12 @@ use std::time::Duration;
 use std::{env, fs, io, thread};
 
 use rustix::process::{
-    getpgid, getpid, getppid, kill_process, set_child_subreaper, set_parent_process_death_signal,
-    setpgid, setsid, wait, Pid, Signal, WaitOptions,
+    getpgid, getpid, getppid, kill_process, setpgid, setsid, wait, Pid, Signal, WaitOptions,
 };
 use seedlog_base::logging::writer::report_error;
+use seedlog_base::os;
 use tokio::signal::unix::{signal, SignalKind};
+use tokio::time::sleep;
 
 /// The guard is this binary under this name. Its arguments are the supervisor's process id and the program.
 pub(crate) const NAME: &str = "chaos-guard";
@@ -22,6 +23,9 @@ pub(crate) const NAME: &str = "chaos-guard";
 pub(crate) const KILL: Signal = Signal::USR2;
 /// Makes the guard send SIGTERM to the program and its descendants, and wait for them all.
 pub(crate) const STOP: Signal = Signal::USR1;
+
+/// Without Linux, no signal tells of the end of the supervisor or of an orphan.
+const POLL: Duration = Duration::from_millis(100);
 
 /// The exit code that a shell reports for a command that it cannot run.
 pub(crate) const CANNOT_RUN: u8 = 127;
@@ -38,7 +42,7 @@ pub fn run_if_asked() -> Option<ExitCode> {
     let supervisor = Pid::from_raw(args.next()?.to_str()?.parse().ok()?)?;
     let (program, args) = (args.next()?, Vec::from_iter(args));
     let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_io()
+        .enable_all()
         .build();
     let outcome = runtime.and_then(|it| it.block_on(guard(supervisor, &program, &args)));
     Some(ExitCode::from(outcome.unwrap_or_else(|error| {
@@ -58,8 +62,7 @@ async fn guard(supervisor: Pid, program: &OsString, args: &[OsString]) -> io::Re
     // a group cannot begin a session, so the guard first joins the supervisor's group.
     let _ = getpgid(Some(supervisor)).and_then(|it| setpgid(None, Some(it)));
     let _ = setsid();
-    set_child_subreaper(Some(getpid()))?;
-    set_parent_process_death_signal(Some(KILL))?;
+    os::become_reaper(KILL)?;
     let killed = code_of(Signal::KILL.as_raw());
     if getppid() != Some(supervisor) {
         return Ok(killed);
@@ -72,6 +75,7 @@ async fn guard(supervisor: Pid, program: &OsString, args: &[OsString]) -> io::Re
             _ = kill.recv() => break,
             _ = stop.recv() => is_stopping = signal_descendants(getpid(), Signal::TERM) > 0,
             _ = exits.recv() => {}
+            () = sleep(POLL), if os::IS_PORTABLE => if getppid() != Some(supervisor) { break },
         }
     }
     while reap(main, &mut code) && signal_descendants(getpid(), Signal::KILL) > 0 {
@@ -80,7 +84,7 @@ async fn guard(supervisor: Pid, program: &OsString, args: &[OsString]) -> io::Re
     Ok(code.unwrap_or(killed))
 }
 
-/// Collects the children that have ended, and notes the exit code of `main`. Returns whether a child is left.
+/// Collects the children that have ended, and notes the exit code of `main`. Returns whether a descendant is left.
 fn reap(main: Pid, code: &mut Option<u8>) -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {
@@ -90,15 +94,9 @@ fn reap(main: Pid, code: &mut Option<u8>) -> bool {
             }
             Ok(Some(_)) => {}
             Ok(None) => return true,
-            Err(_) => return false,
+            Err(_) => return os::IS_PORTABLE && !descendants(getpid()).is_empty(),
         }
     }
-}
-
-/// Whether `/proc` uses this process's ids. It does not in a PID namespace that has kept its parent's `/proc`.
-pub(crate) fn has_own_proc() -> bool {
-    let own = std::process::id().to_string();
-    fs::read_link("/proc/self").is_ok_and(|it| it.as_os_str() == &own[..])
 }
 
 /// Sends a signal to every descendant of a process, parents first. Returns how many have got it.
@@ -109,27 +107,15 @@ pub(crate) fn signal_descendants(root: Pid, signal: Signal) -> usize {
 
 /// Lists the descendants of a process, parents first.
 pub(crate) fn descendants(root: Pid) -> Vec<Pid> {
-    let mut children = BTreeMap::<i32, Vec<i32>>::new();
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    for pid in entries.filter_map(|it| it.file_name().to_str()?.parse().ok()) {
-        if let Some(parent) = parent_of(pid) {
-            children.entry(parent).or_default().push(pid);
-        }
+    let mut children = BTreeMap::<i32, Vec<Pid>>::new();
+    for (pid, parent) in os::processes() {
+        children.entry(parent.as_raw_pid()).or_default().push(pid);
     }
-    let (mut parents, mut all) = (vec![root.as_raw_pid()], Vec::new());
+    let (mut parents, mut all) = (vec![root], Vec::new());
     while let Some(parent) = parents.pop() {
-        for pid in children.remove(&parent).unwrap_or_default() {
-            all.extend(Pid::from_raw(pid));
-            parents.push(pid);
-        }
+        let own = children.remove(&parent.as_raw_pid()).unwrap_or_default();
+        all.extend(&own);
+        parents.extend(own);
     }
     all
-}
-
-fn parent_of(pid: i32) -> Option<i32> {
-    let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may hold any bytes. The state and the parent's id follow it.
-    let rest = stat.rsplit(|it| *it == b')').next()?;
-    let mut fields = std::str::from_utf8(rest).ok()?.split_whitespace();
-    fields.nth(1)?.parse().ok()
 }

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use seedlog_base::os;
 use seedlog_server::signals::Signals;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{unbounded_channel, UnboundedSender};
@@ -14,6 +15,7 @@ use tokio::task::{spawn_local, LocalSet};
 
 use crate::app::{App, Environment};
 use crate::cluster::{advertised, public_port, Cluster, Paths};
+use crate::control;
 use crate::error::ChaosError;
 use crate::faults::Faults;
 use crate::feed::Feeder;
@@ -26,7 +28,6 @@ use crate::scratch::{self, Scratch};
 use crate::scripts::Scripts;
 use crate::story::{Story, BROKERS};
 use crate::supervisor::Supervisor;
-use crate::{control, guard};
 
 /// Carries out runs, one after another.
 pub struct Runner {
@@ -53,11 +54,7 @@ impl Runner {
     pub fn new(options: Options, mut story: Story) -> Result<Runner, ChaosError> {
         story.check(&options)?;
         story.complete(&options)?;
-        if !guard::has_own_proc() {
-            return Err(ChaosError::Failed(
-                "/proc is missing, or belongs to another PID namespace".into(),
-            ));
-        }
+        os::check_processes().map_err(|it| ChaosError::Failed(it.to_string()))?;
         let binary = std::env::current_exe().map_err(ChaosError::io("cannot find this program"))?;
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(ChaosError::io("cannot start a runtime"))?;

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{fcntl_setfl, OFlags};
 use rustix::io::Errno;
+use seedlog_base::os;
 
 use crate::huge_pages::{HugePages, ALIGNED, HUGE_PAGE};
 use crate::pacing::Pacer;
@@ -132,7 +133,7 @@ impl Handle {
     /// The file, for direct I/O; `None` where its file system has none.
     fn direct(&mut self) -> Option<&File> {
         if self.may_be_direct && !self.is_direct {
-            self.is_direct = fcntl_setfl(&self.file, OFlags::DIRECT).is_ok();
+            self.is_direct = os::O_DIRECT.is_some_and(|it| fcntl_setfl(&self.file, it).is_ok());
             self.may_be_direct = self.is_direct;
         }
         self.may_be_direct.then_some(&self.file)

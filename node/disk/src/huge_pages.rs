@@ -8,7 +8,8 @@ use std::io;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use memmap2::{Advice, MmapMut};
+use memmap2::MmapMut;
+use seedlog_base::os;
 
 /// Direct I/O needs file offsets, lengths and memory addresses to be multiples of this.
 pub const ALIGNED: usize = 4096;
@@ -24,8 +25,7 @@ impl HugePages {
     pub fn new(bytes: usize) -> io::Result<HugePages> {
         // A mapping may begin anywhere in a huge page. What is left over at its ends is never touched.
         let mapping = MmapMut::map_anon(bytes.next_multiple_of(HUGE_PAGE) + HUGE_PAGE)?;
-        // Without huge pages, small pages work too.
-        let _ = mapping.advise(Advice::HugePage);
+        os::advise_huge_pages(&mapping);
         Ok(HugePages(mapping))
     }
 

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use rustix::fs::{fcntl_setfl, OFlags};
 use seedlog_base::memory::is_cached;
+use seedlog_base::os;
 use seedlog_core::disk::{DiskRequest, Path as Name};
 
 use crate::handle::{open_to_read, read_exact};
@@ -189,7 +190,7 @@ impl Reader {
             return;
         };
         let number = self.recent.reads().windows.begin(name, range, now);
-        let opened = open_to_read(&path, OFlags::DIRECT | OFlags::NONBLOCK).ok();
+        let opened = os::O_DIRECT.and_then(|it| open_to_read(&path, it | OFlags::NONBLOCK).ok());
         let blocks = opened.and_then(|(file, _)| blocks.fill(&file, len));
         self.recent.reads().windows.end(number, blocks);
         self.has_windows = true;
@@ -199,7 +200,7 @@ impl Reader {
 /// Reads with direct I/O. Returns `None` on any failure: the caller then reads through the page cache, and reports that
 /// read's error.
 fn read_direct(file: &File, offset: u64, len: usize, window: Option<Blocks>) -> Option<Bytes> {
-    fcntl_setfl(file, OFlags::DIRECT).ok()?;
+    fcntl_setfl(file, os::O_DIRECT?).ok()?;
     let ahead = window.and_then(|it| it.read(file, len));
     ahead.or_else(|| Blocks::new(offset, len, 0)?.read(file, len))
 }

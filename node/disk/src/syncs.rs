@@ -13,6 +13,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::StatVfsMountFlags;
+use seedlog_base::os;
 use seedlog_core::disk::Path as DiskPath;
 
 /// From this many files on, one `syncfs` is cheaper than a sync per file, even on a shared file system. With 5,000
@@ -52,11 +53,11 @@ impl Syncs {
         let dir = File::open(root)?;
         let system = rustix::system::uname();
         let reports = reports_errors(&system.release().to_string_lossy());
-        let magic = rustix::fs::fstatfs(&dir)?.f_type as u32;
+        let magic = os::file_system_magic(&dir)?;
         Ok(Syncs {
             root: root.to_path_buf(),
             dir,
-            trusted: Cell::new(reports && is_synced_whole(magic)),
+            trusted: Cell::new(reports && magic.is_some_and(is_synced_whole)),
         })
     }
 
@@ -86,7 +87,7 @@ impl Syncs {
 
     /// Syncs the whole file system, which includes these files.
     fn whole(&self, files: &[DiskPath]) -> io::Result<()> {
-        rustix::fs::syncfs(&self.dir)?;
+        os::syncfs(&self.dir)?;
         let flags = rustix::fs::fstatvfs(&self.dir)?.f_flag;
         if flags.contains(StatVfsMountFlags::RDONLY) {
             return Err(io::ErrorKind::ReadOnlyFilesystem.into());

@@ -131,8 +131,7 @@ fn threads(
         let (queue, shards) = (Arc::clone(&queue), shards.to_vec());
         let work = move || {
             if weight == Weight::Heavy {
-                // If the system refuses, the thread runs at normal priority.
-                let _ = rustix::process::nice(HEAVY_NICE);
+                seedlog_base::os::nice_thread(HEAVY_NICE);
             }
             while let Some((shard, job)) = queue.wait() {
                 let result = run(&job.request);

@@ -25,6 +25,8 @@ const TO_WRITE_THROUGH: u64 = 2 * THROUGH as u64;
 const SEGMENTS_MAX: u64 = 8_192;
 /// The limit is raised no further than this, because every descriptor costs kernel memory.
 const RAISED_MAX: u64 = 1 << 20;
+/// macOS has no hard limit, but may refuse more than this.
+const OPEN_MAX: u64 = 10_240;
 
 /// The process's descriptors, divided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,18 +63,15 @@ pub fn raise_open_files() -> u64 {
         now.current.unwrap_or(RAISED_MAX),
         now.maximum.unwrap_or(RAISED_MAX),
     );
-    let wanted = hard.min(RAISED_MAX);
-    if soft >= wanted {
-        return soft;
-    }
-    let raised = Rlimit {
-        current: Some(wanted),
-        maximum: now.maximum,
+    let may_have = |wanted: &u64| {
+        let raised = Rlimit {
+            current: Some(*wanted),
+            maximum: now.maximum,
+        };
+        *wanted > soft && setrlimit(Resource::Nofile, raised).is_ok()
     };
-    match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => wanted,
-        Err(_) => soft,
-    }
+    let limits = [RAISED_MAX, OPEN_MAX].map(|it| it.min(hard));
+    limits.into_iter().find(may_have).unwrap_or(soft)
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{fallocate, fstatvfs, FallocateFlags};
+use rustix::fs::fstatvfs;
 use rustix::io::Errno;
 use seedlog_base::logging::writer::log;
+use seedlog_base::os;
 use seedlog_core::config::Config;
 use seedlog_core::shard::LOCAL_STORE;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -66,9 +67,8 @@ fn reserve(path: &Path) -> u64 {
         if !holes_fit(&file, size)? {
             return Err(Errno::NOSPC.into());
         }
-        let unshared = fallocate(&file, FallocateFlags::UNSHARE_RANGE, 0, size);
-        match unshared.or_else(|error| match error {
-            Errno::OPNOTSUPP | Errno::INVAL => fallocate(&file, FallocateFlags::empty(), 0, size),
+        match os::unshare(&file, size).or_else(|error| match error {
+            Errno::OPNOTSUPP | Errno::INVAL => os::allocate(&file, size),
             error => Err(error),
         }) {
             Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
@@ -102,7 +102,7 @@ pub fn reserve_checkpoints(data_dir: &Path, journal_max_bytes: u64) {
         let mut options = OpenOptions::new();
         let file = options.write(true).create(true).open(data_dir.join(name))?;
         if holes_fit(&file, bytes)? {
-            fallocate(&file, FallocateFlags::KEEP_SIZE, 0, bytes)?;
+            os::allocate_ahead(&file, bytes)?;
         }
         Ok(())
     };

@@ -1,6 +1,6 @@
 //! Handles the signals that stop the process (SIGINT, SIGTERM and SIGHUP), and keeps SIGXFSZ from stopping it.
 
-use std::{fs, io};
+use std::io;
 
 use tokio::signal::unix::{signal, Signal, SignalKind};
 
@@ -16,11 +16,7 @@ impl Signals {
     /// Installs the handlers. It must be called inside a runtime.
     pub fn listen() -> io::Result<Signals> {
         let hangup = SignalKind::hangup();
-        let ignored = fs::read_to_string("/proc/self/status").is_ok_and(|status| {
-            let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-            let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-            mask.is_some_and(|mask| mask >> (hangup.as_raw_value() - 1) & 1 == 1)
-        });
+        let ignored = seedlog_base::os::is_ignored(hangup.as_raw_value());
         Ok(Signals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,

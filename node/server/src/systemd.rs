@@ -4,7 +4,6 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -12,6 +11,7 @@ use std::time::Duration;
 
 use seedlog_base::logging::escape;
 use seedlog_base::logging::writer::log;
+use seedlog_base::os;
 use tracing::Level;
 
 /// systemd drops a message of more than 4 KiB, and a character takes up to four bytes.
@@ -66,7 +66,7 @@ fn message(change: &str, status: &str) -> String {
 
 fn send(socket: &OsStr, message: &str, may_wait: bool) -> io::Result<()> {
     let address = match socket.as_bytes() {
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
+        [b'@', name @ ..] => os::abstract_address(name)?,
         [b'/', ..] => SocketAddr::from_pathname(socket)?,
         _ => return Err(io::Error::other("expected an absolute path or @NAME")),
     };

@@ -319,6 +319,7 @@ fn a_failing_broker_does_not_wait_for_a_full_pipe() {
 
 /// A supervisor may read standard error only after the end, and the reason must then be in it.
 #[test]
+#[cfg_attr(feature = "portable", ignore = "only Linux can grow a pipe")]
 fn the_reason_for_a_stop_arrives_whole_behind_a_full_pipe() {
     let (mut reader, writer) = crate::full_pipe();
     let long = std::env::temp_dir().join("absent/".repeat(1000));

@@ -1,6 +1,7 @@
 //! Tests of `seedlog start` without `--voters`, and of how startup treats the journals.
 
 use std::fs;
+use std::io::{read_to_string, BufRead, BufReader};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -71,6 +72,27 @@ fn only_the_default_directory_is_formatted_without_a_flag() {
 }
 
 #[test]
+fn a_start_says_if_its_build_is_slow_or_portable() {
+    let cwd = scratch_dir("build");
+    let mut broker = spawned(start_in(&cwd, "").stderr(Stdio::piped()));
+    let mut banner = BufReader::new(broker.process.stdout.take().expect("piped")).lines();
+    let second = banner.nth(1).expect("a line").expect("text");
+    assert_eq!(
+        second.contains("not the fast build"),
+        cfg!(debug_assertions),
+        "{second}"
+    );
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+    let log = read_to_string(broker.process.stderr.take().expect("piped")).expect("text");
+    assert_eq!(
+        log.contains("not for production"),
+        cfg!(feature = "portable"),
+        "{log}"
+    );
+    fs::remove_dir_all(&cwd).expect("removed");
+}
+
+#[test]
 fn a_single_node_raises_its_level_at_a_start() {
     let cwd = scratch_dir("own-level");
     let mut broker = started(&mut start_in(&cwd, ""));
@@ -117,6 +139,7 @@ fn only_a_damaged_journal_gets_the_advice_to_move_the_directory_aside() {
 }
 
 #[test]
+#[cfg_attr(feature = "portable", ignore = "only Linux has fallocate")]
 fn a_start_reserves_the_space_of_a_sparse_journal() {
     let data = scratch_dir("sparse");
     let command = || dev_with_journal(&data, "8MiB");
@@ -163,6 +186,7 @@ fn a_restart_does_not_hold_all_journals_in_memory() {
 
 /// `a_full_disk_survives_more_starts_than_the_metadata_journal_has_pages` in core relies on this space.
 #[test]
+#[cfg_attr(feature = "portable", ignore = "only Linux has fallocate")]
 fn a_start_reserves_the_space_of_the_metadata_checkpoints() {
     let data = scratch_dir("checkpoint-space");
     drop(started(dev(&data).args(["--journal-max-bytes", "16MiB"])));

@@ -56,6 +56,7 @@ fn a_node_reports_whom_it_waits_for_and_is_ready_only_once_it_serves() {
 }
 
 #[test]
+#[cfg_attr(feature = "portable", ignore = "only Linux has abstract sockets")]
 fn several_brokers_of_one_process_are_ready_together_on_an_abstract_socket() {
     let (data, name) = (
         scratch_dir("notify-dev"),

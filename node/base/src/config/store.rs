@@ -16,7 +16,7 @@ use crate::config::{encoding, file};
 
 const BYTES_MAX: usize = 4 << 20;
 
-/// Where Debian, Red Hat, SUSE and Alpine keep the system's root certificates.
+/// Where Debian, Red Hat, SUSE, Alpine and macOS keep the system's root certificates.
 const SYSTEM_ROOTS: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",

@@ -11,8 +11,8 @@ use std::{io, mem, thread};
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 
-/// A pipe that is ready takes this many bytes without a wait (`PIPE_BUF`).
-const AT_ONCE: usize = 4096;
+/// A pipe that is ready takes this many bytes without a wait.
+const AT_ONCE: usize = rustix::pipe::PIPE_BUF;
 /// The backlog takes no further line once it holds this many bytes.
 const BACKLOG_BYTES: usize = 256 << 10;
 /// The size to which any process may grow a pipe, unless `fs.pipe-max-size` was lowered.
@@ -146,8 +146,8 @@ impl<S: AsFd + Sync> NonBlocking<S> {
         last_lines();
         let backlog = self.lock();
         if backlog.has_thread {
-            // A parent may read the pipe only after the process has ended. Other streams refuse this call.
-            let _ = rustix::pipe::fcntl_setpipe_size(&self.stream, PIPE_BYTES);
+            // A parent may read the pipe only after the process has ended.
+            crate::os::grow_pipe(&self.stream, PIPE_BYTES);
             drop((self.drained).wait_timeout_while(backlog, LAST_WAIT, |it| it.has_thread));
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use rustix::process::Pid;
+use seedlog_base::os::IS_PORTABLE;
 use tokio::net::TcpStream;
 
 use crate::guard::descendants;
@@ -44,7 +45,9 @@ impl Owners {
     /// A connection that no instance has open counts as the first one's.
     pub fn instance_at(&self, stream: &TcpStream) -> usize {
         let guards = self.guards.borrow();
-        let socket = (guards.len() > 1).then(|| peer_inode(stream)).flatten();
+        let socket = (guards.len() > 1 && !IS_PORTABLE)
+            .then(|| peer_inode(stream))
+            .flatten();
         let owner = socket.and_then(|inode| {
             let file = format!("socket:[{inode}]");
             let owns = |guard: Pid| descendants(guard).into_iter().any(|it| has_open(it, &file));
@@ -55,7 +58,8 @@ impl Owners {
         owner.map_or(0, |it| *it.0)
     }
 
-    /// Whether several instances run, and no connection could be traced to one. Containers hide their sockets.
+    /// Whether several instances run, and no connection could be traced to one. Containers hide their sockets, and
+    /// macOS has no `/proc`.
     pub fn are_unknown(&self) -> bool {
         self.guards.borrow().len() > 1 && !self.has_found_any.get()
     }

@@ -6,7 +6,7 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use bytesize::ByteSize;
-use rustix::fs::IFlags;
+use seedlog_base::os;
 
 use super::finding::Finding;
 
@@ -78,7 +78,7 @@ impl FileSystem {
         let space = rustix::fs::fstatvfs(&dir)?;
         Ok(FileSystem {
             mount: Mount::of(&dir),
-            is_nocow: rustix::fs::ioctl_getflags(&dir).is_ok_and(|it| it.contains(IFlags::NOCOW)),
+            is_nocow: os::is_nocow(&dir),
             free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
             total_bytes: space.f_blocks.saturating_mul(space.f_frsize),
             free_inodes_percent: space

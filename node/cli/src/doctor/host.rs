@@ -6,7 +6,7 @@ use std::fs;
 use bytesize::ByteSize;
 use rustix::process::{getrlimit, Resource};
 use seedlog_base::config::settings::BrokerSettings;
-use seedlog_base::memory;
+use seedlog_base::{memory, os};
 use seedlog_disk::syncs::reports_errors;
 use seedlog_server::broker::default_shards;
 use seedlog_server::descriptors::{raise_open_files, Descriptors};
@@ -39,7 +39,6 @@ impl Host {
     pub fn read() -> Host {
         let text = |path| fs::read_to_string(path).unwrap_or_default();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let has_swap = rustix::system::sysinfo().totalswap > 0;
         let modes = text("/sys/kernel/mm/transparent_hugepage/enabled");
         Host {
             open_files: raise_open_files(),
@@ -50,7 +49,7 @@ impl Host {
                 .trim()
                 .parse()
                 .ok()
-                .filter(|_| has_swap),
+                .filter(|_| os::has_swap()),
             huge_pages: modes.split(['[', ']']).nth(1).map(String::from),
             kernel: rustix::system::uname().release().to_string_lossy().into(),
         }

@@ -8,9 +8,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rustix::fs::OFlags;
 use rustix::process::{getrlimit, Resource};
-use seedlog_base::random;
+use seedlog_base::{os, random};
 use seedlog_disk::handle::{Handle, IoFailure, WriteBuffer};
 use seedlog_disk::huge_pages::ALIGNED;
 
@@ -68,11 +67,9 @@ pub fn examine(dir: &Path, free_bytes: u64) -> Vec<Finding> {
 fn unnamed_file(dir: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.read(true).write(true).mode(0o600);
-    let unnamed = options
-        .clone()
-        .custom_flags(OFlags::TMPFILE.bits() as i32)
-        .open(dir);
-    unnamed.or_else(|_| {
+    let unnamed = |it: i32| options.clone().custom_flags(it).open(dir).ok();
+    let unnamed = os::O_TMPFILE.and_then(|it| unnamed(it.bits() as i32));
+    unnamed.map(Ok).unwrap_or_else(|| {
         // Some file systems lack O_TMPFILE. A directory that holds only files named *.new still counts as empty.
         let path = dir.join(format!("doctor-{}.new", std::process::id()));
         let file = options.create_new(true).open(&path)?;

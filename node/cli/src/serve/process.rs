@@ -4,12 +4,17 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use seedlog_base::logging::writer::{self, log, LogOptions};
+use seedlog_base::os::IS_PORTABLE;
 use seedlog_server::options::Options;
 use seedlog_server::{broker, panics};
 use tracing::Level;
 
 use crate::arguments::Arguments;
 use crate::error::CommandError;
+
+const PORTABLE_BUILD: &str =
+    "this build is for development, not for production; run a real broker on Linux";
+const SLOW_BUILD: &str = "this is not the fast build; `cargo install --locked --path node` or `--release` makes that one\n";
 
 /// Sets up the process for a broker, calls `run`, and logs its error.
 pub fn serve(
@@ -35,6 +40,9 @@ pub fn run_broker(options: Options, when_ready: Option<String>) -> Result<(), Co
     let data = options.data.clone();
     Ok(broker::run(vec![options], move |addresses| {
         when_ready.iter().for_each(|it| log(Level::INFO, it));
+        if IS_PORTABLE {
+            log(Level::WARN, PORTABLE_BUILD);
+        }
         let address = addresses[0].kafka;
         print_banner(address, &data, &examples(address, ""));
     })?)
@@ -70,8 +78,13 @@ pub fn examples(address: SocketAddr, flags: &str) -> String {
 /// Prints the startup banner. Scripts parse its first line.
 pub fn print_banner(address: SocketAddr, data: &std::path::Path, rest: &str) {
     let dir = data.display();
+    let notice = if cfg!(debug_assertions) {
+        SLOW_BUILD
+    } else {
+        ""
+    };
     writer::write_banner(&format!(
-        "seedlog is ready on {address}, data in {dir}\n{rest}"
+        "seedlog is ready on {address}, data in {dir}\n{notice}{rest}"
     ));
 }
 

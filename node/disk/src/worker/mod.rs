@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use memmap2::MmapMut;
-use rustix::fs::{fallocate, FallocateFlags, OFlags};
+use rustix::fs::OFlags;
 use rustix::io::Errno;
 use seedlog_base::logging::rate_limit::RateLimited;
 use seedlog_base::memory::check_fits;
+use seedlog_base::os;
 use seedlog_core::contract::Input;
 use seedlog_core::disk::{DiskDone, DiskError, DiskOp, DiskRequest, DiskResult};
 use tracing::Level;
@@ -335,7 +336,7 @@ impl Worker {
         }
         let (file, size) = open_to_read(&self.root.join(name), OFlags::NONBLOCK)?;
         // Clean pages are dropped, so that the bytes come from the device.
-        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+        os::drop_cached(&file, 0)?;
         let wanted = len.min(size.saturating_sub(offset)) as usize;
         check_memory(name, size, wanted)?;
         Ok(read_exact(&file, offset, wanted)?.into())
@@ -345,7 +346,7 @@ impl Worker {
     /// that read's error.
     fn read_direct(&self, name: &str, offset: u64, len: u64) -> Option<Bytes> {
         let (file, size) =
-            open_to_read(&self.root.join(name), OFlags::DIRECT | OFlags::NONBLOCK).ok()?;
+            open_to_read(&self.root.join(name), os::O_DIRECT? | OFlags::NONBLOCK).ok()?;
         let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
         check_memory(name, size, wanted).ok()?;
         // Dropping a mapping frees it at once. The allocator would keep the memory of all journals for a second, just
@@ -467,8 +468,8 @@ fn allocate_all(file: &File, len: u64, lost: &mut bool) -> io::Result<u64> {
 
 /// Reserves disk space for a file up to `len`.
 fn allocate(file: &File, len: u64) -> io::Result<()> {
-    match fallocate(file, FallocateFlags::empty(), 0, len) {
-        // 9p, and NFS before 4.2.
+    match os::allocate(file, len) {
+        // 9p, NFS before 4.2, and macOS.
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => fill_up(file, len)?,
         done => done?,
     }

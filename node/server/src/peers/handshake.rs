@@ -113,8 +113,7 @@ fn set_keepalive(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_socket_keepalive(stream, true)?;
     sockopt::set_tcp_keepidle(stream, KEEPALIVE_INTERVAL)?;
     sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
-    #[cfg(target_os = "linux")]
-    sockopt::set_tcp_user_timeout(stream, 3_000)?;
+    seedlog_base::os::set_tcp_user_timeout(stream, 3_000)?;
     stream.set_nodelay(true)
 }
 

@@ -170,6 +170,7 @@ fn a_copy_says_when_it_proves_little() {
 }
 
 #[test]
+#[cfg_attr(feature = "portable", ignore = "only /proc tells instances apart")]
 fn a_request_before_a_crash_is_lost_and_only_its_sender_dies() {
     let tmp = scratch_dir("chaos-instances-story");
     fs::create_dir_all(&tmp).expect("created");

@@ -1,17 +1,16 @@
 //! The measured part of a run. One thread serves all connections, so that the load takes little CPU from the brokers.
 //!
-//! The sockets stay blocking, and the thread reads only those that epoll reports. A write blocks only if a socket's
+//! The sockets stay blocking, and the thread reads only those that are readable. A write blocks only if a socket's
 //! buffer is full, which takes far larger batches than the default.
 
 use std::collections::{HashMap, VecDeque};
-use std::os::fd::OwnedFd;
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use indicatif::ProgressBar;
-use rustix::buffer::spare_capacity;
-use rustix::event::{epoll, poll, PollFd, PollFlags, Timespec};
-use rustix::io::Errno;
+use rustix::event::Timespec;
+use seedlog_base::os::Poller;
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use seedlog_client::error::ClientError;
 use seedlog_client::records::{base_offset, produce_request};
@@ -87,11 +86,10 @@ pub fn run<'a>(
     producers: Vec<Producer>,
     mut fetchers: Vec<Fetcher<'a>>,
 ) -> Result<Outcome, CommandError> {
-    let failed = |errno: Errno| CommandError::io("cannot wait for the sockets", errno.into());
-    let connections = producers.iter().map(|it| &it.connection);
-    let sockets =
-        watch(connections.chain(fetchers.iter().map(|it| &it.connection))).map_err(failed)?;
-    let mut events = Vec::with_capacity(producers.len() + fetchers.len());
+    let failed = |error| CommandError::io("cannot wait for the sockets", error);
+    let sockets = producers.iter().map(|it| it.connection.as_fd());
+    let sockets = sockets.chain(fetchers.iter().map(|it| it.connection.as_fd()));
+    let mut poller = Poller::new(&Vec::from_iter(sockets)).map_err(failed)?;
     let random_values = options
         .writing
         .random_values(*options.batch_records.end())?;
@@ -123,9 +121,8 @@ pub fn run<'a>(
         let Some(until) = next_due.into_iter().chain(gives_up_at).min() else {
             break;
         };
-        wait(&sockets, &mut events, until).map_err(failed)?;
-        for event in events.drain(..) {
-            let nth = event.data.u64() as usize;
+        let timeout = Timespec::try_from(until.saturating_duration_since(Instant::now())).ok();
+        for nth in poller.wait(timeout.as_ref()).map_err(failed)? {
             match nth.checked_sub(run.producers.len()) {
                 None => run.take_acknowledgements(nth)?,
                 Some(nth) => run.take_records(nth)?,
@@ -140,34 +137,6 @@ pub fn run<'a>(
         batches: run.sent,
         unsent: run.schedule.map_or(0, |it| it.batches - run.sent),
     })
-}
-
-/// Creates an epoll instance whose events carry the position of the readable connection.
-fn watch<'a>(connections: impl Iterator<Item = &'a BrokerConnection>) -> Result<OwnedFd, Errno> {
-    let sockets = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-    for (connection, nth) in connections.zip(0..) {
-        epoll::add(
-            &sockets,
-            connection,
-            epoll::EventData::new_u64(nth),
-            epoll::EventFlags::IN,
-        )?;
-    }
-    Ok(sockets)
-}
-
-/// Waits until a socket is readable, or until this time.
-fn wait(sockets: &OwnedFd, events: &mut Vec<epoll::Event>, until: Instant) -> Result<(), Errno> {
-    let timeout = Timespec::try_from(until.saturating_duration_since(Instant::now())).ok();
-    // epoll rounds its timeout up to a millisecond, which would count as latency. poll does not.
-    let ready = match poll(&mut [PollFd::new(sockets, PollFlags::IN)], timeout.as_ref()) {
-        Ok(1..) => epoll::wait(sockets, spare_capacity(events), Some(&Timespec::default())),
-        other => other,
-    };
-    match ready {
-        Ok(_) | Err(Errno::INTR) => Ok(()),
-        Err(errno) => Err(errno),
-    }
 }
 
 impl Run<'_> {

@@ -1,0 +1,122 @@
+//! The version that needs only POSIX. `linux.rs` describes each item.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::SocketAddr;
+use std::process::{Command, Stdio};
+
+use memmap2::MmapMut;
+use rustix::event::{poll, PollFd, PollFlags, Timespec};
+use rustix::fs::OFlags;
+use rustix::io::{Errno, Result};
+use rustix::net::SendFlags;
+use rustix::process::{Pid, Signal};
+
+pub const IS_PORTABLE: bool = true;
+
+pub const O_DIRECT: Option<OFlags> = None;
+pub const O_TMPFILE: Option<OFlags> = None;
+/// A Rust program ignores SIGPIPE anyway.
+pub const MSG_NOSIGNAL: SendFlags = SendFlags::empty();
+
+/// The callers cope with this error, which some file systems of Linux return too.
+pub fn allocate(_: &File, _: u64) -> Result<()> {
+    Err(Errno::OPNOTSUPP)
+}
+
+pub use {allocate as allocate_ahead, allocate as unshare};
+
+pub fn drop_cached(_: &File, _: u64) -> Result<()> {
+    Ok(())
+}
+
+pub fn file_system_magic(_: &File) -> Result<Option<u32>> {
+    Ok(None)
+}
+
+pub fn syncfs(_: &File) -> Result<()> {
+    Err(Errno::NOSYS)
+}
+
+pub fn is_nocow(_: &File) -> bool {
+    false
+}
+
+pub fn advise_huge_pages(_: &MmapMut) {}
+
+pub fn has_swap() -> bool {
+    false
+}
+
+pub fn grow_pipe(_: impl AsFd, _: usize) {}
+
+/// `nice` would slow the whole process down.
+pub fn nice_thread(_: i32) {}
+
+pub fn set_tcp_user_timeout(_: impl AsFd, _: u32) -> Result<()> {
+    Ok(())
+}
+
+pub fn abstract_address(_: &[u8]) -> io::Result<SocketAddr> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// The caller must watch its parent itself. [`processes`] finds its orphans.
+pub fn become_reaper(_: Signal) -> Result<()> {
+    Ok(())
+}
+
+pub fn check_processes() -> io::Result<()> {
+    if processes().is_empty() {
+        Err(io::Error::other("/bin/ps lists no processes"))
+    } else {
+        Ok(())
+    }
+}
+
+/// The leader of a process group counts as the parent of its other members, because an orphan stays in its group.
+pub fn processes() -> Vec<(Pid, Pid)> {
+    let mut ps = Command::new("/bin/ps");
+    ps.args([
+        "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "stat=",
+    ]);
+    let Ok(ps) = ps.stdin(Stdio::null()).stdout(Stdio::piped()).spawn() else {
+        return Vec::new();
+    };
+    let own = Pid::from_child(&ps);
+    let listed = ps.wait_with_output().map_or(Vec::new(), |it| it.stdout);
+    let row = |line: &str| {
+        let mut fields = line.split_whitespace();
+        let mut next = || Pid::from_raw(fields.next()?.parse().ok()?);
+        let (pid, parent, group) = (next()?, next()?, next()?);
+        let is_alive = pid != own && !fields.next()?.starts_with('Z');
+        is_alive.then_some((pid, if pid == group { parent } else { group }))
+    };
+    String::from_utf8_lossy(&listed)
+        .lines()
+        .filter_map(row)
+        .collect()
+}
+
+pub struct Poller(Vec<OwnedFd>);
+
+impl Poller {
+    pub fn new(sockets: &[BorrowedFd]) -> io::Result<Poller> {
+        let owned = sockets.iter().map(BorrowedFd::try_clone_to_owned);
+        owned.collect::<io::Result<_>>().map(Poller)
+    }
+
+    pub fn wait(
+        &mut self,
+        timeout: Option<&Timespec>,
+    ) -> io::Result<impl Iterator<Item = usize> + '_> {
+        let mut all = Vec::from_iter(self.0.iter().map(|it| PollFd::new(it, PollFlags::IN)));
+        match poll(&mut all, timeout) {
+            Ok(_) | Err(Errno::INTR) => {
+                Ok((0..all.len()).filter(move |it| !all[*it].revents().is_empty()))
+            }
+            Err(errno) => Err(errno.into()),
+        }
+    }
+}
