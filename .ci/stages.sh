@@ -129,6 +129,9 @@ stage console all_but_pages "the console's pages and actions in a browser" 'brok
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
   'broker; held 80 "mistakes, runs and recipes" 2700 .ci/chaos/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'
+stage packages all_but_pages "the tarball, the Debian package, the wheel and the image, in a fresh Debian" 'broker; held 10 "brokers and steps" 1800 .ci/packages/run'
+stage macos all_but_pages "clippy for macOS" 'held 1 target 1800 .ci/macos/run'
+stage workflow all_but_pages "actionlint" 'held 1 workflow 600 .ci/workflow/run'
 
 stage fuzz all_but_pages "every decoder, and the planted bugs" fuzz
 fuzz() {

@@ -140,8 +140,9 @@ def wait_for_the_end(address):
         time.sleep(0.1)
 
 
-def test_forks(cluster):
-    multiprocessing.get_context("fork").Process(target=wait_for_the_end, args=[cluster.bootstrap.split(",")[0]]).start()
+def test_forks(seedlog_cluster):
+    address = seedlog_cluster.bootstrap.split(",")[0]
+    multiprocessing.get_context("fork").Process(target=wait_for_the_end, args=[address]).start()
 """
 
 
@@ -287,7 +288,8 @@ def recipes(_: str, folder: Path) -> None:
         shutil.copy(HERE / "go" / name, folder)
     launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--select-class", "OrdersTest"]
     runners = {
-        "pytest": ("test_orders.py", [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(folder)]),
+        "pytest": ("test_orders.py", ["env", f"PYTHONPATH={ROOT}/node/package/python", sys.executable, "-m", "pytest",
+                                      "-q", "-p", "no:cacheprovider", "-p", "seedlog.plugin", str(folder)]),
         "JUnit": ("OrdersTest.java", java(f"{CLASS_PATH}:{folder}", *launcher)),
         "Go": ("orders_test.go",
                ["env", "CGO_ENABLED=0", "go", "-C", str(folder), "test", "-v", "-count=1", "-gcflags=all=-N -l"]),
@@ -300,7 +302,6 @@ def recipes(_: str, folder: Path) -> None:
         ("evict nobody", 1, "group nobody has 0 members"),
         ("on produce 1000 lose-response", 1, "has not struck"),
     ]
-    (folder / "conftest.py").write_text(recipe("conftest.py", {}, PAGE))
     for runner, (name, command) in runners.items():
         for line, code, words in cases:
             (folder / name).write_text(recipe(name, {fault: line}, PAGE))
