@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{env, fs, io, thread};
 
 use rustix::process::{
-    getpgid, getpid, getppid, kill_process, setpgid, setsid, wait, Pid, Signal, WaitOptions,
+    getpid, getppid, kill_process, setpgid, setsid, wait, Pid, Signal, WaitOptions,
 };
 use seedlog_base::logging::writer::report_error;
 use seedlog_base::os;
@@ -60,7 +60,7 @@ async fn guard(supervisor: Pid, program: &OsString, args: &[OsString]) -> io::Re
     let _ignored = [listen(Signal::TERM)?, listen(Signal::INT)?];
     // With a terminal, a program that changes its modes would stop the whole group, and the guard with it. The leader of
     // a group cannot begin a session, so the guard first joins the supervisor's group.
-    let _ = getpgid(Some(supervisor)).and_then(|it| setpgid(None, Some(it)));
+    let _ = setpgid(None, os::process_group(supervisor));
     let _ = setsid();
     os::become_reaper(KILL)?;
     let killed = code_of(Signal::KILL.as_raw());

@@ -8,6 +8,8 @@ compile_error!(
     "Seedlog builds on Linux and macOS. Elsewhere use Docker: `docker build -t seedlog .`, then `docker run -p 9092:9092 seedlog`"
 );
 
+use rustix::process::Pid;
+
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
@@ -27,4 +29,11 @@ pub fn is_ignored(signal: i32) -> bool {
         libc::sigaction(signal, std::ptr::null(), &mut action) == 0
             && action.sa_sigaction == libc::SIG_IGN
     }
+}
+
+/// The group of a process. It has no id here if it began outside this PID namespace.
+#[allow(unsafe_code, reason = "rustix's getpgid panics on such a group")]
+pub fn process_group(process: Pid) -> Option<Pid> {
+    // SAFETY: the call takes no pointer.
+    Pid::from_raw(unsafe { libc::getpgid(process.as_raw_pid()) }.max(0))
 }
