@@ -8,11 +8,12 @@ use std::process::Stdio;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedlog_base::os::LOCAL_CONNECT;
 use seedlog_client::routing::join_host_port;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::spawn_local;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::admin::Admin;
 use crate::error::ChaosError;
@@ -126,7 +127,8 @@ impl Launcher {
 
     async fn serve(&self) -> ChaosError {
         let broker = self.ports.relayed.address;
-        while TcpStream::connect(broker).await.is_err() {
+        let connect = || timeout(LOCAL_CONNECT, TcpStream::connect(broker));
+        while !matches!(connect().await, Ok(Ok(_))) {
             sleep(Duration::from_millis(2)).await;
         }
         match self.ports.public.listen() {

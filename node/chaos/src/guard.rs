@@ -74,7 +74,8 @@ async fn guard(supervisor: Pid, program: &OsString, args: &[OsString]) -> io::Re
         tokio::select! {
             _ = kill.recv() => break,
             _ = stop.recv() => is_stopping = signal_descendants(getpid(), Signal::TERM) > 0,
-            _ = exits.recv() => {}
+            // The portable `reap` runs `ps` once the program has ended, and its exit would wake this at once.
+            _ = exits.recv(), if !(os::IS_PORTABLE && code.is_some()) => {}
             () = sleep(POLL), if os::IS_PORTABLE => if getppid() != Some(supervisor) { break },
         }
     }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
 
-use seedlog_base::os::IS_PORTABLE;
+use seedlog_base::os::{check_no_listener, IS_PORTABLE};
 use seedlog_base::random;
 use tokio::net::{TcpListener, TcpSocket};
 
@@ -32,6 +32,7 @@ fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
 }
 
 fn reserve(address: SocketAddr) -> io::Result<Port> {
+    check_no_listener(address)?;
     let socket = bind(address)?;
     let address = socket.local_addr()?;
     // macOS lets no second TCP socket share the port. A UDP socket at least keeps other runs away.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use seedlog_base::config::listeners::Listener;
 use seedlog_base::logging::rate_limit::RateLimited;
+use seedlog_base::os;
 use seedlog_core::config::{ClientListener, Settings};
 use seedlog_handle::admission::{Admission, Admitted};
 use seedlog_handle::connections::Connections;
@@ -60,6 +61,7 @@ fn bind_one(listener: usize, address: SocketAddr) -> io::Result<Port<TcpSocket>>
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
+    os::check_no_listener(address)?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     let address = socket.local_addr()?;

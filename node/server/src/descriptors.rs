@@ -12,6 +12,7 @@
 //! | The remainder | Client sockets |
 
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
+use seedlog_base::os::IS_PORTABLE;
 use seedlog_disk::executor::{BACKGROUND, THROUGH};
 
 /// Descriptors of the process itself.
@@ -23,10 +24,9 @@ const PER_SHARD: u64 = 20;
 const TO_WRITE_THROUGH: u64 = 2 * THROUGH as u64;
 /// Keeping more segments open gives no measurable gain.
 const SEGMENTS_MAX: u64 = 8_192;
-/// The limit is raised no further than this, because every descriptor costs kernel memory.
-const RAISED_MAX: u64 = 1 << 20;
-/// macOS has no hard limit, but may refuse more than this.
-const OPEN_MAX: u64 = 10_240;
+/// The limit is raised no further than this, because every descriptor costs kernel memory. macOS accepts a higher
+/// limit than it may grant.
+const RAISED_MAX: u64 = if IS_PORTABLE { 10_240 } else { 1 << 20 };
 
 /// The process's descriptors, divided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,15 +63,18 @@ pub fn raise_open_files() -> u64 {
         now.current.unwrap_or(RAISED_MAX),
         now.maximum.unwrap_or(RAISED_MAX),
     );
-    let may_have = |wanted: &u64| {
-        let raised = Rlimit {
-            current: Some(*wanted),
-            maximum: now.maximum,
-        };
-        *wanted > soft && setrlimit(Resource::Nofile, raised).is_ok()
+    let wanted = hard.min(RAISED_MAX);
+    if soft >= wanted {
+        return soft;
+    }
+    let raised = Rlimit {
+        current: Some(wanted),
+        maximum: now.maximum,
     };
-    let limits = [RAISED_MAX, OPEN_MAX].map(|it| it.min(hard));
-    limits.into_iter().find(may_have).unwrap_or(soft)
+    match setrlimit(Resource::Nofile, raised) {
+        Ok(()) => wanted,
+        Err(_) => soft,
+    }
 }
 
 #[cfg(test)]

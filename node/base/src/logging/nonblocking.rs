@@ -42,7 +42,7 @@ pub struct NonBlocking<S> {
     drained: Condvar,
 }
 
-/// Whether the stream can be read or written without a wait. With no flags, whether its reader is gone.
+/// Whether the stream can be read or written without a wait.
 pub fn is_ready(stream: &impl AsFd, what: PollFlags) -> io::Result<bool> {
     Ok(poll(&mut [PollFd::new(stream, what)], Some(&Timespec::default()))? > 0)
 }

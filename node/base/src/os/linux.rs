@@ -73,6 +73,11 @@ pub fn nice_thread(by: i32) {
     let _ = process::nice(by);
 }
 
+/// Fails if a program listens on this address. On Linux, `bind` does that itself.
+pub fn check_no_listener(_: std::net::SocketAddr) -> io::Result<()> {
+    Ok(())
+}
+
 /// Closes the connection once sent data has had no acknowledgement for so long.
 pub fn set_tcp_user_timeout(socket: impl AsFd, ms: u32) -> Result<()> {
     rustix::net::sockopt::set_tcp_user_timeout(socket, ms)

@@ -8,6 +8,8 @@ compile_error!(
     "Seedlog builds on Linux and macOS. Elsewhere use Docker: `docker build -t seedlog .`, then `docker run -p 9092:9092 seedlog`"
 );
 
+use std::time::Duration;
+
 use rustix::process::Pid;
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
@@ -19,6 +21,9 @@ pub use linux::*;
 mod portable;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 pub use portable::*;
+
+/// How long to wait for a connection to this machine. macOS gives no answer for a bound port that does not listen.
+pub const LOCAL_CONNECT: Duration = Duration::from_millis(20);
 
 /// Whether this signal is ignored, as SIGHUP is under `nohup`.
 #[allow(unsafe_code, reason = "rustix has no sigaction")]

@@ -1,7 +1,9 @@
 //! The version that needs only POSIX. `linux.rs` describes each item.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io;
+use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::SocketAddr;
 use std::process::{Command, Stdio};
@@ -12,6 +14,8 @@ use rustix::fs::OFlags;
 use rustix::io::{Errno, Result};
 use rustix::net::SendFlags;
 use rustix::process::{Pid, Signal};
+
+use super::LOCAL_CONNECT;
 
 pub const IS_PORTABLE: bool = true;
 
@@ -54,6 +58,14 @@ pub fn grow_pipe(_: impl AsFd, _: usize) {}
 /// `nice` would slow the whole process down.
 pub fn nice_thread(_: i32) {}
 
+/// With `SO_REUSEADDR`, macOS binds 127.0.0.1 beside a program that listens on all addresses, and takes its clients.
+pub fn check_no_listener(address: std::net::SocketAddr) -> io::Result<()> {
+    if address.port() != 0 && TcpStream::connect_timeout(&address, LOCAL_CONNECT).is_ok() {
+        return Err(Errno::ADDRINUSE.into());
+    }
+    Ok(())
+}
+
 pub fn set_tcp_user_timeout(_: impl AsFd, _: u32) -> Result<()> {
     Ok(())
 }
@@ -75,7 +87,7 @@ pub fn check_processes() -> io::Result<()> {
     }
 }
 
-/// The leader of a process group counts as the parent of its other members, because an orphan stays in its group.
+/// While the leader of a process group lives, it counts as the parent of the other members: an orphan stays in its group.
 pub fn processes() -> Vec<(Pid, Pid)> {
     let mut ps = Command::new("/bin/ps");
     ps.args([
@@ -91,12 +103,15 @@ pub fn processes() -> Vec<(Pid, Pid)> {
         let mut next = || Pid::from_raw(fields.next()?.parse().ok()?);
         let (pid, parent, group) = (next()?, next()?, next()?);
         let is_alive = pid != own && !fields.next()?.starts_with('Z');
-        is_alive.then_some((pid, if pid == group { parent } else { group }))
+        is_alive.then_some((pid, parent, group))
     };
-    String::from_utf8_lossy(&listed)
-        .lines()
-        .filter_map(row)
-        .collect()
+    let rows = Vec::from_iter(String::from_utf8_lossy(&listed).lines().filter_map(row));
+    let alive: HashSet<Pid> = rows.iter().map(|it| it.0).collect();
+    let with_parent = |(pid, parent, group)| {
+        let is_led = pid != group && alive.contains(&group);
+        (pid, if is_led { group } else { parent })
+    };
+    rows.into_iter().map(with_parent).collect()
 }
 
 pub struct Poller(Vec<OwnedFd>);

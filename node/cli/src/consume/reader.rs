@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use rustix::event::PollFlags;
+use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
@@ -105,10 +105,14 @@ pub fn watch_signals() -> Result<impl Fn() -> bool, CommandError> {
 
 /// Detects a closed output pipe. Without new records, no write would notice it.
 pub fn check_output_open() -> Result<(), CommandError> {
-    match is_ready(&io::stdout(), PollFlags::empty()) {
-        Ok(true) => Err(CommandError::output(ErrorKind::BrokenPipe.into())),
-        _ => Ok(()),
+    let stdout = io::stdout();
+    // macOS reports no event for a descriptor that asks for none.
+    let mut polled = [PollFd::new(&stdout, PollFlags::OUT)];
+    let _ = poll(&mut polled, Some(&Timespec::default()));
+    if (polled[0].revents()).intersects(PollFlags::HUP | PollFlags::ERR) {
+        return Err(CommandError::output(ErrorKind::BrokenPipe.into()));
     }
+    Ok(())
 }
 
 pub fn unreadable(what: &str, error: ReadError) -> ClientErrorKind {

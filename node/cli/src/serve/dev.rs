@@ -7,7 +7,7 @@ use clap::Args;
 use seedlog_base::config::cluster_key::Key;
 use seedlog_base::config::listeners::{self, HostPort, Listener};
 use seedlog_base::logging::writer::log;
-use seedlog_base::random;
+use seedlog_base::{os, random};
 use seedlog_core::ids::NodeId;
 use seedlog_disk::data_dir::stamp_of;
 use seedlog_server::broker;
@@ -122,7 +122,10 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
 
 /// Only the process that has Kafka's default port takes the default HTTP port, so two never race for it.
 fn default_http_port(kafka_port: u16, brokers: u16) -> u16 {
-    let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+    let is_free = |port| {
+        let address = (Ipv4Addr::LOCALHOST, port).into();
+        os::check_no_listener(address).is_ok() && TcpListener::bind(address).is_ok()
+    };
     if kafka_port == KAFKA_PORT && (HTTP_PORT..HTTP_PORT + brokers).all(is_free) {
         HTTP_PORT
     } else {
