@@ -94,10 +94,13 @@ def wheel(_: str, folder: Path) -> None:
     done = attempt([tree.command("/venv/bin/pytest"), "-rA", "--strict-markers", "test_project.py"])
     outcomes = sorted(re.findall(r"^(PASSED|FAILED|ERROR) test_project.py::test_(\w+)", done.stdout, re.M))
     assert outcomes == [
+        ("ERROR", "a_keyword"),
         ("ERROR", "a_mistake_in_a_teardown"),
         ("ERROR", "a_wrong_flag"),
+        ("FAILED", "a_cluster_by_name"),
         ("FAILED", "a_producer_without_idempotence"),
         ("PASSED", "a_broker_takes_flags"),
+        ("PASSED", "a_killed_pytest_leaves_nothing"),
         ("PASSED", "a_mistake_in_a_teardown"),
         ("PASSED", "an_idempotent_producer"),
         ("PASSED", "no_fixture_starts_no_process"),

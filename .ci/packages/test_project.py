@@ -1,5 +1,9 @@
 """A project that has only the wheel. stage.py says which of these tests must fail."""
 import os
+import signal
+import subprocess
+import sys
+import time
 
 import pytest
 from confluent_kafka import Producer
@@ -31,6 +35,30 @@ def test_an_idempotent_producer(seedlog_cluster):
 def test_a_producer_without_idempotence(seedlog_cluster):
     seedlog_cluster.fault("on produce 1 lose-response")
     write(seedlog_cluster)
+
+
+def test_a_cluster_by_name(request):
+    test_a_producer_without_idempotence(request.getfixturevalue("seedlog_cluster"))
+
+
+def test_a_skip_before_the_fault(seedlog_cluster):
+    seedlog_cluster.fault("on produce 1 lose-response")
+    pytest.skip()
+
+
+@pytest.mark.seedlog_cluster(seed=7)
+def test_a_keyword(seedlog_cluster):
+    assert seedlog_cluster
+
+
+def test_a_killed_pytest_leaves_nothing(tmp_path):
+    (tmp_path / "test_dies.py").write_text("import os\ndef test_dies(seedlog_broker): os.kill(os.getpid(), 9)")
+    # With -s the broker inherits the pipe, so `run` waits for its end too.
+    done = subprocess.run([sys.executable, "-m", "pytest", "-s", tmp_path], capture_output=True, timeout=60,
+                          env={**os.environ, "TMPDIR": str(tmp_path)})
+    assert done.returncode == -signal.SIGKILL
+    while any(tmp_path.glob("seedlog-*")):
+        time.sleep(0.1)
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -20,6 +21,8 @@ BROKER_DEFAULTS = {
     "SEEDLOG_OFFSETS_TOPIC_NUM_PARTITIONS": "1",
     "SEEDLOG_TRANSACTION_STATE_LOG_NUM_PARTITIONS": "1",
 }
+# Ends a broker and deletes its data when the input closes, which only the death of this process does.
+WATCHER = 'read -r _; kill -KILL "$1"; sleep 1; rm -rf "$2"'
 
 
 class SeedlogError(Exception):
@@ -38,7 +41,7 @@ class Cluster:
 
     def __init__(self, bootstrap: str, control: str) -> None:
         self.bootstrap, self._control = bootstrap, control
-        self._has_failed = False
+        self._has_passed = False
 
     def fault(self, lines: str) -> None:
         """Carries out lines of a story, such as `on produce 1 lose-response`."""
@@ -57,8 +60,9 @@ class Cluster:
         """Ends the faults. Returns the report's text if its verdict is a failure."""
         self.heal()
         report = self.report()
-        self._has_failed = not report["passed"]
-        return str(report["text"]) if self._has_failed else None
+        self._has_passed = report["passed"]
+        # pytest's summary shows only the first line. Errors come first among the findings.
+        return None if self._has_passed else f"{report['findings'][0]['summary']}\n{report['text']}"
 
     def _call(self, method: str, path: str, body: str = "") -> bytes:
         # pytest loads this module for every project, and these imports are slow.
@@ -72,6 +76,8 @@ class Cluster:
         except HTTPError as refusal:
             with refusal:
                 raise SeedlogError(json.load(refusal)["error"]) from None
+        except OSError as error:
+            raise SeedlogError(f"cannot reach the cluster's control API at {self._control}: {error}") from None
 
 
 def find_binary() -> str:
@@ -79,6 +85,8 @@ def find_binary() -> str:
     from importlib import metadata
 
     if named := os.environ.get("SEEDLOG_BIN"):
+        if not shutil.which(named):
+            raise SeedlogError(f"SEEDLOG_BIN is {named!r}, which is no program")
         return named
     with suppress(metadata.PackageNotFoundError):
         for file in metadata.files("seedlog") or []:
@@ -112,12 +120,25 @@ def ended(command: str, code: int) -> SeedlogError:
 
 
 @contextmanager
+def watched(pid: int, data: str) -> Iterator[None]:
+    """Cleans up after a broker if pytest is killed. A cluster does that itself."""
+    argv, null = ["/bin/sh", "-c", WATCHER, "sh", str(pid), data], subprocess.DEVNULL
+    # In a session of its own, the watcher outlives a signal to pytest's group.
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=null, stderr=null, start_new_session=True) as watcher:
+        try:
+            yield
+        finally:
+            watcher.kill()
+
+
+@contextmanager
 def broker(flags: Sequence[str]) -> Iterator[Broker]:
     with tempfile.TemporaryDirectory(prefix="seedlog-") as data:
         with running(["dev", *flags], {**BROKER_DEFAULTS, "SEEDLOG_DATA": data}) as (process, line):
             if not (found := re.match(r"seedlog is ready on (\S+), ", line)):
                 raise SeedlogError(f"`seedlog dev` has printed no address: {line!r}")
-            yield Broker(found[1])
+            with watched(process.pid, data):
+                yield Broker(found[1])
     if process.returncode != 0:
         raise ended("dev", process.returncode)
 
@@ -127,6 +148,6 @@ def cluster(flags: Sequence[str]) -> Iterator[Cluster]:
     with running(["chaos", *flags], {}) as (process, line):
         addresses = json.loads(line)
         yield (started := Cluster(addresses["bootstrap"], addresses["control"]))
-    # Clients may also make a mistake after the test, as their fixtures end.
-    if process.returncode != 0 and not (process.returncode == 1 and started._has_failed):
+    # Code 1 is a failed verdict. It is news only after a test that has passed: a mistake as the clients' fixtures end.
+    if process.returncode != 0 and (process.returncode != 1 or started._has_passed):
         raise ended("chaos", process.returncode)
