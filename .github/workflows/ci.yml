@@ -15,7 +15,8 @@ jobs:
     timeout-minutes: 90
     # The stages install Debian's packages as root.
     container:
-      image: rust:1-bookworm
+      # A newer clippy may have new warnings.
+      image: rust:1.95-bookworm
       options: --init
     steps:
       - uses: actions/checkout@v4
