@@ -13,8 +13,8 @@ from harness.parts import run_parts
 from harness.process import attempt, free_port, held, output
 
 HERE = Path(__file__).parent
-PACKAGES = ROOT / "target/packages"
 IS_FULL = bool(os.environ.get("FULL"))
+PACKAGES = ROOT / ("target/packages" if IS_FULL else "target/packages-local")
 ARCH = platform.machine()
 
 
@@ -53,6 +53,7 @@ def tarball(_: str, folder: Path) -> None:
     tree = Tree(folder)
     tree.shell(f"""cd /packages; sha256sum --check SHA256SUMS; tar xf seedlog-*-{ARCH}.tar.gz
         cd seedlog-*-linux-{ARCH}; bash -n completions/seedlog; install seedlog /usr/local/bin/
+        [ -e docs/deploy/systemd/seedlog.service ]
         for it in 'Apache License' 'zstd/LICENSE' 'mimalloc.*/LICENSE' '^ring '; do grep -q "$it" THIRD*; done""")
     tree.serves("tarball", "/usr/local/bin/seedlog")
 
@@ -142,12 +143,14 @@ def image(binary: str, folder: Path) -> None:
     else:
         # This folder stands in for the stage that compiles.
         output(["install", "-D", binary, f"{folder}/build/src/target/dist/seedlog"])
-        output(["install", "-D", "/dev/null", f"{folder}/build/etc/ssl/certs/ca-certificates.crt"])
+        for name in "etc/ssl/certs/ca-certificates.crt", "src/THIRD-PARTY-LICENSES":
+            output(["install", "-D", str(ROOT / "LICENSE"), f"{folder}/build/{name}"])
         stand_in = [f"--build-context=build={folder}/build"]
     buildah("build", "--pull-never", "--format=docker", *stand_in, "--tag=seedlog", str(ROOT))
     container = buildah("from", "--pull-never", "seedlog")
     formats = "seedlog format --data /data --node-id 1 --cluster-id test >&2 && id -u"
     assert buildah("run", container, "sh", "-c", formats) == "10001"
+    assert "Apache License" in buildah("run", container, "cat", "/licenses/THIRD-PARTY-LICENSES")
     held("buildah builds the Dockerfile, and the image's user formats /data")
 
 

@@ -11,7 +11,8 @@ from pathlib import Path
 
 NAME = re.compile(r"(licen[sc]e|copying|copyright|notice|unlicense)(?!.*\.(rs|c|h|py|toml)$)", re.IGNORECASE)
 RULE = "=" * 100
-STANDARD_LIBRARY = "Rust's standard library is used under the Apache License 2.0, whose text is Seedlog's own licence."
+CHOICES = """Rust's standard library is used under the Apache License 2.0, whose text is Seedlog's own licence.
+zstd offers a choice of two licences, and is used under its BSD licence."""
 
 
 def cargo(*arguments: str) -> str:
@@ -23,7 +24,7 @@ def main(target: str) -> None:
     used = {tuple(line.split()[:2]) for line in tree.splitlines()}
     packages = json.loads(cargo("metadata", "--format-version", "1", "--filter-platform", target))["packages"]
     users: dict[str, list[str]] = defaultdict(list)
-    print(f"{STANDARD_LIBRARY}\n\nThese crates are part of the binary, or have generated some of its code:\n")
+    print(f"{CHOICES}\n\nThese crates are part of the binary, or have generated some of its code:\n")
     for package in packages:
         if package["source"] is None or (package["name"], f"v{package['version']}") not in used:
             continue
