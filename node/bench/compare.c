@@ -1,7 +1,8 @@
 // The librdkafka client of the benchmarks. It sends the same load to any broker, and prints a line of numbers.
 //
-//   compare produce BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds
-//   compare consume BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds, from the first record on
+//   compare produce BROKERS TOPIC PARTITIONS SIZE RECORDS [RATE]           prints seconds
+//   compare keyed   BROKERS TOPIC PARTITIONS SIZE RECORDS                  the same, and each key occurs twice
+//   compare consume BROKERS TOPIC PARTITIONS SIZE RECORDS [RATE]           prints seconds, from the first record on
 //   compare latency BROKERS TOPIC PARTITIONS SIZE RECORDS RATE LINGER_MS   prints p50 and p99 of the acks, in ms
 //
 // It fails if a record is refused, or if the broker makes no progress for a minute.
@@ -19,6 +20,7 @@ static const char *brokers, *topic;
 static int partitions;
 static size_t size;
 static long records, acked;
+static int has_keys;
 // One entry for each record of a latency run; NULL otherwise.
 static double *latencies;
 static atomic_bool is_over;
@@ -110,7 +112,9 @@ static Producer new_producer(const char *linger_ms) {
 static int enqueue(const Producer *producer, long nth, double due) {
     memcpy(producer->value, &due, sizeof due);
     int partition = (int)(nth % partitions);
-    if (!rd_kafka_produce(producer->topic, partition, RD_KAFKA_MSG_F_COPY, producer->value, size, NULL, 0, NULL)) {
+    long number = nth / partitions / 2, *key = has_keys ? &number : NULL;
+    size_t key_size = has_keys ? sizeof number : 0;
+    if (!rd_kafka_produce(producer->topic, partition, RD_KAFKA_MSG_F_COPY, producer->value, size, key, key_size, NULL)) {
         return 1;
     }
     if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL) {
@@ -147,7 +151,8 @@ static double produce(double rate, const char *linger_ms) {
     return seconds() - began;
 }
 
-static double consume(void) {
+// Reads all records, `rate` a second or with 0 as fast as possible.
+static double consume(double rate) {
     const char *settings[] = {"group.id", "compare", "enable.auto.commit", "false",
                               "fetch.message.max.bytes", "10485760", "queued.max.messages.kbytes", "262144", NULL};
     rd_kafka_queue_t *queue = rd_kafka_queue_get_consumer(new_consumer(RD_KAFKA_OFFSET_BEGINNING, settings));
@@ -164,6 +169,10 @@ static double consume(void) {
         }
         if (seconds() - last > TIMEOUT_SECONDS) {
             fail("the broker sends no more records");
+        }
+        double early = rate > 0 && count > 0 ? first + (double)count / rate - seconds() : 0;
+        if (early > 0) {
+            pause_for(early);
         }
     }
     return last - first;
@@ -217,14 +226,16 @@ int main(int argc, char **argv) {
     partitions = atoi(argv[4]);
     size = (size_t)atol(argv[5]);
     records = atol(argv[6]);
+    has_keys = strcmp(argv[1], "keyed") == 0;
+    double rate = argc > 7 ? atof(argv[7]) : 0;
     if (partitions < 1 || size < sizeof(double) || records < 2) {
         fail(usage);
-    } else if (argc == 7 && strcmp(argv[1], "produce") == 0) {
-        printf("%f\n", produce(0, "5"));
-    } else if (argc == 7 && strcmp(argv[1], "consume") == 0) {
-        printf("%f\n", consume());
+    } else if (argc <= 8 && (has_keys || strcmp(argv[1], "produce") == 0)) {
+        printf("%f\n", produce(rate, "5"));
+    } else if (argc <= 8 && strcmp(argv[1], "consume") == 0) {
+        printf("%f\n", consume(rate));
     } else if (argc == 9 && strcmp(argv[1], "latency") == 0) {
-        latency(atof(argv[7]), argv[8]);
+        latency(rate, argv[8]);
     } else {
         fail(usage);
     }

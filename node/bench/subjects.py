@@ -122,6 +122,14 @@ class Running:
     subject: Subject
     pids: list[int]
     addresses: str
+    folder: Path
+    # Only a single Seedlog serves its metrics.
+    metrics_port: int | None
+
+    def bytes_read(self) -> int:
+        """The bytes that the processes have made the disk read."""
+        counts = (Path(f"/proc/{pid}/io").read_text() for pid in self.pids)
+        return sum(int(it.split("\nread_bytes:")[1].split()[0]) for it in counts)
 
     def cpu_seconds(self) -> float:
         return sum(cpu_seconds(pid) for pid in self.pids)
@@ -140,7 +148,7 @@ class Running:
             records_per_second=result["records_per_second"],
             cpu_us_per_record=(self.cpu_seconds() - before) * 1e6 / result["records"],
             end_to_end_ms=result["end_to_end_ms"],
-            has_kept_rate=result["rate_kept"] is not False,
+            has_kept_rate=result.get("rate_kept", True),
         )
 
     def create_topic(self, tool: Path, topic: str, partitions: int) -> None:
@@ -191,12 +199,12 @@ def kafka_nodes(jars: Path, folder: Path, replicas: int) -> dict[int, Process]:
     }
 
 
-def nodes(subject: Subject, folder: Path, replicas: int) -> Mapping[int, Process]:
+def nodes(subject: Subject, folder: Path, replicas: int, metrics_port: int | None) -> Mapping[int, Process]:
     """The subject's processes, by the port that each opens."""
     if subject.kind is Kind.KAFKA:
         return kafka_nodes(subject.path, folder, replicas)
     if replicas == 1:
-        broker = dev(subject.path, folder)
+        broker = dev(subject.path, folder, f"--metrics-port={metrics_port}")
         return {broker.port: broker}
     return {it.port: it for it in Cluster(subject.path, folder, is_bare=True).brokers.values()}
 
@@ -205,11 +213,12 @@ def nodes(subject: Subject, folder: Path, replicas: int) -> Mapping[int, Process
 def started(subject: Subject, parent: Path, replicas: int = 3) -> Iterator[Running]:
     """Runs a process for each replica on an empty data directory."""
     with tempfile.TemporaryDirectory(prefix="subject-", dir=parent) as name, contextlib.ExitStack() as stack:
-        processes = nodes(subject, Path(name), replicas)
+        metrics_port = free_port() if subject.kind is Kind.SEEDLOG and replicas == 1 else None
+        processes = nodes(subject, Path(name), replicas, metrics_port)
         # A broker may open its port only when a quorum runs, so all start before the first wait.
         for process in processes.values():
             stack.push(process).start()
         for port, process in processes.items():
             wait_for_port(process, port)
         addresses = ",".join(f"127.0.0.1:{port}" for port in processes)
-        yield Running(subject, [it.process.pid for it in processes.values()], addresses)
+        yield Running(subject, [it.process.pid for it in processes.values()], addresses, Path(name), metrics_port)

@@ -24,13 +24,21 @@ def rotated(items: Sequence[Item], number: int) -> list[Item]:
     return [*items[first:], *items[:first]]
 
 
+def median_and_range(values: list[float]) -> str:
+    return f"{figure(statistics.median(values))} ({figure(min(values))} to {figure(max(values))})" if values else ""
+
+
+def ratio(first: list[float], second: list[float]) -> str:
+    divisor = statistics.median(second or [0])
+    return f"{statistics.median(first) / divisor:.2f}" if divisor else ""
+
+
 def print_table(headings: list[str], table: Table, ratios: dict[str, tuple[str, str]]) -> None:
     """Prints medians with their ranges, and then the ratios of the medians of two columns."""
     columns = list(next(iter(table.values())))
     print("\n|", " | ".join([*headings, *columns, *ratios]), "|")
     print("|---" * (len(headings) + len(columns) + len(ratios)) + "|")
     for row, values in table.items():
-        medians = {column: statistics.median(values[column]) for column in columns}
-        cells = [f"{figure(medians[it])} ({figure(min(values[it]))} to {figure(max(values[it]))})" for it in columns]
-        cells += [f"{medians[first] / medians[second]:.2f}" for first, second in ratios.values()]
+        cells = [median_and_range(values[it]) for it in columns]
+        cells += [ratio(values[first], values[second]) for first, second in ratios.values()]
         print("|", " | ".join([*row, *cells]), "|", flush=True)
