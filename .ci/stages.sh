@@ -51,7 +51,7 @@ campaign() {
   counted 40 "$(grep -c ' holds$' "$scratch/hashes")" seeds
 }
 
-stage planted all_but_pages "bugs of the node's disk path" 'test_build; lines "\| found$" 16 bugs 600 .ci/planted/run'
+stage planted all_but_pages "bugs of the node's disk path" 'test_build; lines "\| found$" 11 bugs 600 .ci/planted/run'
 stage released all_but_pages "the last releases' tests and examples, against today's libraries" 'held 2 releases 1200 .ci/released/run'
 
 stage symbols all_but_pages "the release build has no interposed clock and no planted bug" symbols
@@ -101,7 +101,7 @@ stage power all_but_pages "power cuts on the real broker, and its flushes by the
 power() {
   broker
   logged power timeout 900 bash .ci/power/run "${@:2}"
-  images=$(sed -nE 's/^ +(synced|moving|direct|through|opted-out|transactions): ([0-9]+) images .*/\2/p' "$scratch/power" | awk '{n += $1} END {print n + 0}')
+  images=$(sed -nE 's/^ +(synced|moving|paced|through|opted-out|transactions): ([0-9]+) images .*/\2/p' "$scratch/power" | awk '{n += $1} END {print n + 0}')
   counted "$1" "$images" images
 }
 

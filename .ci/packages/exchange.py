@@ -7,7 +7,7 @@ from pathlib import Path
 from harness.broker import dev
 from harness.process import held, output
 
-# An append of this size uses direct I/O.
+# Enough for journal blocks of many pages, which are written with direct I/O.
 RECORDS, RECORD_BYTES = 2000, 1000
 
 

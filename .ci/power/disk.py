@@ -30,8 +30,7 @@ class Model:
         self.entries = []    # (event, directory, [(path, File or None or "gone")])
         self.folder_syncs = {}
         self.positions = {}
-        self.is_direct = {}  # descriptor -> O_DIRECT is set on it
-        self.direct_appends = []
+        self.written_back = []
         for event in events:
             if event.result >= 0:
                 self.take(event)
@@ -51,10 +50,6 @@ class Model:
         name = event.name
         if name == "openat":
             return self.opened(event)
-        if name == "fcntl":
-            if b"F_SETFL" in event.args:
-                self.is_direct[event.fd] = b"O_DIRECT" in event.args
-            return None
         if name in ("mkdir", "unlink", "rename"):
             paths = named(event, self.root)
             if not self.inside(paths[0]):
@@ -74,9 +69,9 @@ class Model:
             file.syncs.append(event)
         elif name in ("pwrite64", "pwritev"):
             file.writes.append((event, "data", event.tail(1), written(event)))
-            # It is no more durable for that: the device has a cache too, and the file's length is not written.
-            if self.is_direct.get(event.fd) and event.path.endswith(".log"):
-                self.direct_appends.append(event)
+        elif name == "sync_file_range":
+            # It makes nothing durable: the device has a cache too, and the file's length is not written.
+            self.written_back.append(event)
         elif name in ("write", "writev"):
             at = self.positions.get(event.fd, 0)
             file.writes.append((event, "data", at, written(event)))
@@ -93,7 +88,7 @@ class Model:
         path = named(event, self.root)[0]
         if event.result < 0 or not self.inside(path):
             return
-        self.positions[event.result], self.is_direct[event.result] = 0, False
+        self.positions[event.result] = 0
         if path not in self.names and b"O_CREAT" in event.args:
             self.entry(event, [(path, File())])
         elif b"O_TRUNC" in event.args:

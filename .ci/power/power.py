@@ -5,7 +5,7 @@ power.py BROKER [--images N] [--seed N]
 Records every file system call of a broker under load, builds the disks that a power cut at the very
 moment of an answer may leave, starts the broker on each, and looks for everything that had been
 promised by then. The same at every moment of a start that moves partitions to another number of
-shards, while large appends to segments go past the page cache, and while batches are written through. And on a topic that opted out of
+shards, while appends to segments are written back in slices, and while batches are written through. And on a topic that opted out of
 syncing it must lose records: else this harness sees nothing.
 """
 import argparse
@@ -232,17 +232,17 @@ class Moves(Cuts):
         return [SHARDS, SHARDS + 1, 1, SHARDS + 2][number % 4]
 
 
-class DirectAppends(Cuts):
-    """Cuts from the first append on that went past the page cache."""
+class PacedAppends(Cuts):
+    """Cuts from the first slice on that was written back ahead of its sync."""
 
     ring = LARGE_RING
 
     def points(self):
-        appends = self.model.direct_appends
-        assert len(appends) >= 8, f"only {len(appends)} appends to segments went past the page cache"
+        appends = self.model.written_back
+        assert len(appends) >= 8, f"only {len(appends)} slices were written back"
         answers = [at for at in super().points() if at > appends[0].start]
-        # As often inside such an append, or before the part of a block that follows it, as at an answer.
-        return answers + [event.start + 1 for event in appends] * (len(answers) // len(appends))
+        # As often after such a slice as at an answer.
+        return answers + [event.start + 1 for event in appends] * max(1, len(answers) // len(appends))
 
     def check_model(self):
         """And records are missed if segments are taken as never synced: else the journal still held them all."""
@@ -252,7 +252,7 @@ class DirectAppends(Cuts):
         owed = promises.Owed(self.promised, self.promised)
         missing, _ = judge(self.binary, image, self.root, self.topic, owed, with_shards(SHARDS, self.ring))
         assert missing, "segments that were never synced lost nothing: the harness is wrong"
-        print(f"   {self.topic}: {len(self.model.direct_appends)} direct appends; without their syncs: {missing}")
+        print(f"   {self.topic}: {len(self.model.written_back)} slices; without their syncs: {missing}")
 
 
 class WrittenThrough(Cuts):
@@ -319,7 +319,7 @@ def main():
     print(f"   seed {args.seed}")
     lost = campaign(args.binary, "synced", SMALL_SEGMENTS, args.images, args.seed, 500)
     lost += campaign(args.binary, "moving", SMALL_SEGMENTS, args.images // 5, args.seed, 100, moves=[SHARDS + 1, 1])
-    lost += campaign(args.binary, "direct", LARGE_SEGMENTS, args.images // 5, args.seed, 1200, kind=DirectAppends)
+    lost += campaign(args.binary, "paced", LARGE_SEGMENTS, args.images // 5, args.seed, 1200, kind=PacedAppends)
     lost += campaign(args.binary, "through", LARGE_SEGMENTS, args.images // 2, args.seed, 800, kind=WrittenThrough)
     for number, style, missing, _ in lost[:10]:
         print(f"   image {number} ({style}): {missing}")

@@ -2,7 +2,7 @@
 import re
 from dataclasses import dataclass, field
 
-CALLS = "openat,pwrite64,pwritev,write,writev,sendto,fallocate,ftruncate,fsync,fdatasync,rename,unlink,unlinkat,mkdir,fcntl"
+CALLS = "openat,pwrite64,pwritev,write,writev,sendto,fallocate,ftruncate,fsync,fdatasync,sync_file_range,rename,unlink,unlinkat,mkdir"
 COMMAND = ["strace", "-f", "--seccomp-bpf", "-qq", "-y", "-xx", "-s", "16777216", "-e", "abbrev=none",
            "-e", "signal=none", "-e", f"trace={CALLS}"]
 

@@ -1,16 +1,20 @@
-//! Sets up the allocator and returns its free memory to the system. Also asks the system for the memory limit, and whether a
-//! page is cached.
+//! Sets up the allocator and returns its free memory to the system. Also asks the system for the memory limit.
 #![allow(
     unsafe_code,
-    reason = "glibc's options, mimalloc's purge, sysconf and mincore can be reached through C interfaces only"
+    reason = "glibc's options, mimalloc's purge and sysconf can be reached through C interfaces only"
 )]
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use libmimalloc_sys::mi_collect;
+use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
+
+/// A broker with less memory shrinks its pools, and returns free memory sooner.
+pub(crate) const PLENTY: u64 = 1 << 30;
+/// `mi_option_purge_delay`, in milliseconds. The bindings have no name for it.
+const PURGE_DELAY: mi_option_t = 15;
 
 /// The broker allocates and frees buffers of megabytes. With glibc's allocator, page faults double the CPU time for a
 /// consumer, and twice as much memory stays resident after a load.
@@ -24,6 +28,15 @@ pub fn share_one_arena() {
     #[cfg(target_env = "gnu")]
     unsafe {
         libc::mallopt(libc::M_ARENA_MAX, 1);
+    }
+}
+
+/// Shortens the delay of [`purge_if_due`] under a small limit, unless the environment sets it. A second of free memory
+/// is a quarter of 256 MiB.
+pub fn fit_allocator_to(limit: u64) {
+    if limit < PLENTY {
+        // SAFETY: it stores one word, which mimalloc reads anew for each purge.
+        unsafe { mi_option_set_default(PURGE_DELAY, 10) }
     }
 }
 
@@ -41,22 +54,6 @@ pub async fn purge_this_thread() {
         tokio::time::sleep(Duration::from_secs(3)).await;
         purge_if_due();
     }
-}
-
-/// Whether this byte of the file is in the page cache (mincore(2)). Also true if Linux cannot say.
-pub fn is_cached(file: &File, offset: u64) -> bool {
-    let start = offset - offset % rustix::param::page_size() as u64;
-    let Ok(page) = memmap2::MmapOptions::new()
-        .offset(start)
-        .len(1)
-        .map_raw_read_only(file)
-    else {
-        return true;
-    };
-    let mut resident = 1;
-    // SAFETY: one page is mapped there, so one byte is written. The page itself is not touched.
-    unsafe { libc::mincore(page.as_mut_ptr().cast(), 1, &mut resident) };
-    resident & 1 == 1
 }
 
 /// The smallest memory limit of a process's control groups and their ancestors. `groups` is its `/proc/self/cgroup`.
@@ -105,6 +102,16 @@ pub fn check_fits(bytes: usize) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_small_limit_shortens_the_purge_delay() {
+        let delays = [PLENTY, PLENTY - 1].map(|limit| {
+            fit_allocator_to(limit);
+            // SAFETY: it only reads the option.
+            unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) }
+        });
+        assert_eq!(delays, [1_000, 10]);
+    }
 
     #[test]
     fn the_smallest_limit_of_the_control_groups_counts() {

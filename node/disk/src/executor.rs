@@ -25,7 +25,6 @@ use seedlog_core::disk::{DiskOp, DiskRequest};
 
 use crate::completions::Completions;
 use crate::planted::planted;
-use crate::reads::Recent;
 use crate::worker::{path_of, Device, Job, Worker};
 
 /// The number of background threads. They keep segment files open.
@@ -44,8 +43,7 @@ pub struct Executor {
     /// One reader per background thread. It starts at the first read, because creating threads takes a third of
     /// startup. If it cannot start, the background thread reads.
     readers: [OnceCell<Option<Sender<Job>>>; BACKGROUND],
-    /// These also start lazily. They are used round-robin, so segment and index writes, which come in pairs, stay on
-    /// separate threads. Only those for segments need a large buffer.
+    /// These also start lazily. They are used round-robin, so a segment and its index are synced at once.
     through: [OnceCell<Option<Sender<Job>>>; THROUGH],
     next_through: Cell<usize>,
     shared: Shared,
@@ -58,7 +56,6 @@ struct Shared {
     shard: u16,
     done: Completions,
     device: Device,
-    recent: Recent,
 }
 
 impl Shared {
@@ -66,7 +63,7 @@ impl Shared {
     fn spawn(&self, name: String, files: usize) -> io::Result<Sender<Job>> {
         let (send, receive) = channel();
         let (worker, it) = (Worker::new(&self.root, files)?, self.clone());
-        let run = move || worker.run(it.device, it.recent, &receive, &it.done);
+        let run = move || worker.run(it.device, &receive, &it.done);
         thread::Builder::new().name(name).spawn(run)?;
         Ok(send)
     }
@@ -87,7 +84,6 @@ impl Executor {
             shard,
             done,
             device: device.clone(),
-            recent: Recent::default(),
         };
         let journal = shared.spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
         let syncs = shared.spawn(format!("syncs-{shard}"), 1)?;

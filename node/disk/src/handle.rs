@@ -1,9 +1,8 @@
-//! An open file, with writes that bypass the page cache (`O_DIRECT`) where that is faster.
+//! An open file, and the ways to write it.
 //!
-//! A new page in the page cache costs up to 10 us on a virtual machine, as much as all other work on its bytes. So data
-//! that is unlikely to be read soon is written directly: journal blocks, which only recovery reads, and large appends
-//! to a segment that no consumer is reading. Consumers that keep up are served from the shard's memory.
-//! `DONTNEED` and `RWF_DONTCACHE` still copy into new pages, and take three times the CPU time of direct I/O.
+//! Journal blocks bypass the page cache (`O_DIRECT`), because only recovery reads them. Segments go through it, so that
+//! free memory serves their readers. A cache of the broker's own would cost the same new pages, and could not give
+//! them back to the system on demand.
 //!
 //! Either way, data is durable only after a sync. Only one thread uses a handle, so direct and buffered writes never
 //! overlap, which open(2) warns against.
@@ -13,7 +12,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
@@ -29,9 +28,6 @@ use crate::planted::planted;
 const SLICES_MAX: usize = 1024;
 /// Direct writes up to this size use no huge page. Otherwise an idle broker would hold one per journal.
 const SMALL_BYTES: usize = 32 << 10;
-/// Smaller appends go through the page cache, where the kernel merges them. Direct I/O would wait for the device each
-/// time.
-const DIRECT_FROM: u64 = 256 << 10;
 
 /// The cause of a failed disk operation.
 #[derive(Debug)]
@@ -187,49 +183,29 @@ impl Handle {
         self.write(offset, pieces)
     }
 
-    /// Appends to a segment.
-    ///
-    /// The partial blocks at both ends always go through the page cache, so that the file has its exact length and no
-    /// byte is written twice. If a consumer follows the file, the whole append does. The rest is written directly,
-    /// paced by `pacer` if that is given.
+    /// Appends to a segment or its batch index, and hands the bytes to the device in the slices that `pacer` allows.
+    /// Otherwise they would all reach it with their sync, ahead of a journal block.
     pub fn append(
         &mut self,
         offset: u64,
         pieces: &[Bytes],
-        buffer: &mut WriteBuffer,
-        is_followed: bool,
-        pacer: Option<&Pacer>,
+        pacer: &Pacer,
     ) -> Result<(), IoFailure> {
-        let end = offset + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
-        let from = offset.next_multiple_of(ALIGNED as u64);
-        let to = end - end % ALIGNED as u64;
-        if is_followed || to < from + DIRECT_FROM {
-            return self.write(offset, pieces);
-        }
-        let part = |from: u64, to: u64| slice(pieces, from - offset..to - offset);
-        let counted_from = |at: u64| {
-            move |failure| match failure {
-                IoFailure::Short(written) => IoFailure::Short(at - offset + written),
-                other => other,
+        let (mut done, len) = (0, pieces.iter().map(|it| it.len() as u64).sum());
+        while done < len {
+            let next = pacer.next_slice(len - done, Instant::now());
+            std::thread::sleep(next.pause);
+            let at = offset + if planted!(SlicesOverlap) { 0 } else { done };
+            match self.write(at, &slice(pieces, done..done + next.bytes)) {
+                Err(IoFailure::Short(written)) => return Err(IoFailure::Short(done + written)),
+                written => written?,
             }
-        };
-        if !planted!(LoseFirstBlock) {
-            self.write(offset, &part(offset, from))?;
+            if next.is_awaited && !planted!(SlicesStayDirty) {
+                os::write_back(&self.file, at..at + next.bytes)?;
+            }
+            done += next.bytes;
         }
-        let mut at = from;
-        while at < to {
-            let (bytes, pause) = match pacer {
-                Some(pacer) => pacer.next_slice(to - at, Instant::now()),
-                None => (to - at, Duration::ZERO),
-            };
-            std::thread::sleep(pause);
-            let place = if planted!(SlicesOverlap) { from } else { at };
-            self.write_blocks(place, &part(at, at + bytes), buffer)
-                .map_err(counted_from(at))?;
-            at += bytes;
-        }
-        let end = if planted!(LoseLastBlock) { to } else { end };
-        self.write(to, &part(to, end)).map_err(counted_from(to))
+        Ok(())
     }
 }
 
@@ -291,7 +267,7 @@ fn write_via_buffer(
 }
 
 #[cfg(test)]
-pub use tests::{cache_can_be_seen, read_from_devices, Segment, MIB};
+pub use tests::{cache_can_be_seen, Segment, MIB};
 
 #[cfg(test)]
 mod tests {
@@ -351,7 +327,7 @@ mod tests {
         }
 
         /// Appends pieces of these sizes, with a pattern that reveals a misplaced byte.
-        pub fn append(&mut self, sizes: &[u64], is_followed: bool) {
+        pub fn append(&mut self, sizes: &[u64]) {
             let offset = self.held.len() as u64;
             let pieces = sizes.iter().map(|size| {
                 let from = self.held.len();
@@ -360,70 +336,76 @@ mod tests {
                 Bytes::copy_from_slice(&self.held[from..])
             });
             let pieces: Vec<_> = pieces.collect();
-            let done = self.handle.append(
-                offset,
-                &pieces,
-                &mut self.buffer,
-                is_followed,
-                Some(&self.pacer),
-            );
+            let done = self.handle.append(offset, &pieces, &self.pacer);
             done.expect("written");
         }
 
-        /// Whether the bytes at these positions are in the page cache. The probe brings them into it.
-        fn are_cached<const N: usize>(&self, places: [u64; N]) -> [bool; N] {
-            places.map(|at| {
-                let before = read_from_devices();
-                self.other.read_exact_at(&mut [0], at).expect("read");
-                read_from_devices() == before
-            })
+        /// Drops the file from the page cache.
+        pub fn forget(&self) {
+            self.other.sync_all().expect("synced");
+            self.drop_clean();
         }
-    }
 
-    /// The bytes that this thread has read from devices, if Linux counts them (proc_pid_io(5)).
-    pub fn read_from_devices() -> Option<String> {
-        let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
-        let line = counts.lines().find(|it| it.starts_with("read_bytes"))?;
-        Some(line.to_string())
+        fn drop_clean(&self) {
+            os::drop_cached(&self.other, 0..self.held.len() as u64 + MIB).expect("advised");
+        }
+
+        /// Whether this byte is in the page cache. The probe brings it into it.
+        pub fn is_cached(&self, at: u64) -> bool {
+            let before = os::bytes_read_by_thread();
+            self.other.read_exact_at(&mut [0], at).expect("read");
+            os::bytes_read_by_thread() == before
+        }
     }
 
     /// Whether the tests can observe the page cache. On tmpfs or ZFS everything appears to be cached.
     pub fn cache_can_be_seen(name: &str) -> bool {
         let mut segment = Segment::new(name);
-        segment.append(&[ALIGNED as u64], false);
-        segment.other.sync_all().expect("synced");
-        fadvise(&segment.other, 0, None, Advice::DontNeed).expect("advised");
-        segment.are_cached([0]) == [false] && segment.handle.direct().is_some()
+        segment.append(&[ALIGNED as u64]);
+        segment.forget();
+        !segment.is_cached(0)
     }
 
     #[test]
     fn appends_of_any_size_leave_exactly_their_bytes() {
-        let block = ALIGNED as u64;
-        for (may_be_direct, is_paced) in
-            [(true, false), (false, false), (true, true), (false, true)]
-        {
+        for pacer in [Pacer::default(), Pacer::never_idle()] {
             let mut segment = Segment::new("bytes");
-            segment.handle.may_be_direct = may_be_direct;
-            if is_paced {
-                segment.pacer = Pacer::never_idle();
-            }
+            segment.pacer = pacer;
             for sizes in [
-                &[DIRECT_FROM][..],
-                &[DIRECT_FROM + 1],
+                &[MIB + 1][..],
                 &[61, 0, 2 * MIB + 7, 61, 3 * MIB],
                 &[5],
-                &[block - 135 + DIRECT_FROM],
-                &[1],
-                &[block - 2, 1, DIRECT_FROM, 1, 1],
                 &[300; 2 * SLICES_MAX],
             ] {
-                segment.append(sizes, false);
+                segment.append(sizes);
                 let len = segment.other.metadata().expect("there").len();
                 assert_eq!(len, segment.held.len() as u64, "after {sizes:?}");
             }
             let read = read_exact(&segment.other, 0, segment.held.len());
-            assert!(read.expect("read") == segment.held, "{may_be_direct}");
+            assert!(read.expect("read") == segment.held);
         }
+    }
+
+    /// Only clean pages can be dropped.
+    #[test]
+    fn a_paced_append_leaves_no_page_to_its_sync() {
+        let mut segment = Segment::new("clean");
+        segment.pacer = Pacer::never_idle();
+        segment.append(&[100]);
+        segment.drop_clean();
+        assert_eq!(segment.is_cached(0), !cache_can_be_seen("paced"));
+    }
+
+    #[test]
+    fn blocks_leave_exactly_their_bytes() {
+        let mut segment = Segment::new("blocks");
+        let pieces = [
+            Bytes::from(vec![1; HUGE_PAGE]),
+            Bytes::from(vec![2; ALIGNED]),
+        ];
+        let done = segment.handle.write_blocks(0, &pieces, &mut segment.buffer);
+        done.expect("written");
+        assert!(std::fs::read(&segment.path).expect("read") == pieces.concat());
     }
 
     /// As on a device whose blocks are larger than [`ALIGNED`].
@@ -438,34 +420,22 @@ mod tests {
     }
 
     #[test]
-    fn an_append_fails_whose_direct_write_does() {
+    fn a_direct_write_reports_its_error() {
         let mut segment = Segment::new("failed");
         let mut read_only = Handle::new(File::open(&segment.path).expect("open"));
-        let pieces = [Bytes::from(vec![1; DIRECT_FROM as usize])];
-        let done = read_only.append(0, &pieces, &mut segment.buffer, false, None);
+        let pieces = [Bytes::from(vec![1; ALIGNED])];
+        let done = read_only.write_blocks(0, &pieces, &mut segment.buffer);
         assert!(matches!(done, Err(IoFailure::System(_))), "{done:?}");
     }
 
     #[test]
     fn a_read_beyond_the_end_fails_and_is_never_short() {
         let mut segment = Segment::new("short");
-        segment.append(&[100], false);
+        segment.append(&[100]);
         let read = read_exact(&segment.other, 90, 11);
         assert_eq!(
             read.map_err(|it| it.kind()),
             Err(io::ErrorKind::UnexpectedEof)
         );
-    }
-
-    #[test]
-    fn pages_are_taken_for_small_appends_and_for_a_consumer_that_follows() {
-        let mut segment = Segment::new("cached");
-        segment.append(&[MIB + 1], false);
-        segment.append(&[DIRECT_FROM], false);
-        segment.append(&[2 * MIB], true);
-        segment.append(&[2 * MIB], false);
-        let blind = !cache_can_be_seen("appends");
-        let places = [MIB / 2, MIB + DIRECT_FROM / 2, 3 * MIB, 5 * MIB];
-        assert_eq!(segment.are_cached(places), [blind, true, true, blind]);
     }
 }

@@ -7,6 +7,7 @@
 
 pub mod completions;
 pub mod data_dir;
+pub mod deletion;
 pub mod executor;
 pub mod handle;
 pub mod huge_pages;
@@ -15,8 +16,7 @@ pub mod last_run;
 mod open_files;
 mod pacing;
 mod planted;
-pub mod read_ahead;
-mod reads;
+pub mod reads;
 pub mod shard_config;
 pub mod slow_disk;
 pub mod syncs;

@@ -1,13 +1,12 @@
-//! Paces large segment appends, so that they do not delay acknowledgements.
+//! Paces segment appends, so that they do not delay acknowledgements.
 //!
 //! A flush covers the whole device, so a journal sync waits for every earlier write. One round of write-behind is 12 MB
-//! per shard, which at full speed would all precede the next sync. While journals are being written, appends therefore
-//! go out in small slices.
+//! per shard, or a write to each of a thousand files, which would all precede the next sync. While journals are being
+//! written, appends therefore go out in small slices. A thread waits for each, so a slow device has a short queue too.
 //!
 //! Segments may be written several times as fast as the journals, and at full speed once the journals are idle. So
 //! write-behind catches up with any load, and pacing ends if all producers are waiting for it.
 //!
-//! Small appends and those that a consumer follows are not paced, because they reach the device only with their sync.
 //! Nothing is paced on a device so slow that journal blocks are more than [`IDLE_AFTER`] apart.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,7 +16,9 @@ use crate::huge_pages::ALIGNED;
 
 /// The bytes per second that segment appends may always use, for all shards and compaction together.
 const RATE_MIN: f64 = 200e6;
-/// Segment appends may use this multiple of the journals' rate, if that is more.
+/// The same for freeing the space of deleted files.
+const FREEING_RATE_MIN: f64 = 1e9;
+/// Both may use this multiple of the journals' rate, if that is more.
 const RATE_FACTOR: f64 = 8.0;
 /// The journals' rate is a moving average over about this time.
 const AVERAGED_OVER: Duration = Duration::from_millis(100);
@@ -25,6 +26,20 @@ const AVERAGED_OVER: Duration = Duration::from_millis(100);
 const IDLE_AFTER: Duration = Duration::from_millis(20);
 /// One slice holds the bytes of this much time at the allowed rate.
 const SLICE: Duration = Duration::from_millis(2);
+/// The size of a slice while the journals are idle. It bounds what their next block finds ahead of it.
+const IDLE_SLICE_BYTES: u64 = 2 << 20;
+/// While the journals are idle, smaller appends are left to their sync, which writes them all at once.
+const AWAITED_FROM: u64 = 256 << 10;
+
+/// The next part of an append.
+#[derive(Debug, PartialEq)]
+pub struct Slice {
+    pub bytes: u64,
+    /// The time to wait before it. That is at most about one [`SLICE`] per writing thread.
+    pub pause: Duration,
+    /// Whether the device must have taken it before the thread goes on.
+    pub is_awaited: bool,
+}
 
 /// Shared by the disk threads of all shards.
 #[derive(Clone, Debug, Default)]
@@ -36,6 +51,12 @@ struct Load {
     /// The journals' write rate as of `last_block_at`.
     bytes_per_second: f64,
     next_slice_at: Instant,
+}
+
+impl Load {
+    fn is_idle(&self, now: Instant) -> bool {
+        now >= self.last_block_at + IDLE_AFTER
+    }
 }
 
 impl Pacer {
@@ -57,22 +78,36 @@ impl Pacer {
         load.last_block_at += age;
     }
 
-    /// Returns how many of the `wanted` bytes to write next, and the pause before that. `wanted` is a number of whole
-    /// blocks. The pause is at most about one [`SLICE`] per writing thread.
-    pub fn next_slice(&self, wanted: u64, now: Instant) -> (u64, Duration) {
+    /// Returns the pause after so many bytes of a deleted file were freed.
+    pub fn pause_after_freeing(&self, bytes: u64, now: Instant) -> Duration {
+        let load = self.load();
+        let busy = load.as_ref().filter(|it| !it.is_idle(now));
+        busy.map_or(Duration::ZERO, |it| {
+            let rate = FREEING_RATE_MIN.max(RATE_FACTOR * it.bytes_per_second);
+            Duration::from_secs_f64(bytes as f64 / rate)
+        })
+    }
+
+    /// Returns how to go on with an append that has `wanted` bytes left.
+    pub fn next_slice(&self, wanted: u64, now: Instant) -> Slice {
         let mut load = self.load();
-        let Some(load) = load
-            .as_mut()
-            .filter(|it| now < it.last_block_at + IDLE_AFTER)
-        else {
-            return (wanted, Duration::ZERO);
+        let Some(load) = load.as_mut().filter(|it| !it.is_idle(now)) else {
+            return Slice {
+                bytes: wanted.min(IDLE_SLICE_BYTES),
+                pause: Duration::ZERO,
+                is_awaited: wanted >= AWAITED_FROM,
+            };
         };
         let rate = RATE_MIN.max(RATE_FACTOR * load.bytes_per_second);
         let capacity = (rate * SLICE.as_secs_f64()) as u64;
         let bytes = wanted.min(capacity.next_multiple_of(ALIGNED as u64));
         let begins_at = load.next_slice_at.max(now);
         load.next_slice_at = begins_at + Duration::from_secs_f64(bytes as f64 / rate);
-        (bytes, begins_at - now)
+        Slice {
+            bytes,
+            pause: begins_at - now,
+            is_awaited: true,
+        }
     }
 }
 
@@ -101,7 +136,7 @@ mod tests {
         for _ in 0..1_000 {
             pacer.record_block(journals * 1_000, *now);
             for thread in threads.iter_mut().filter(|it| it.1 <= *now) {
-                let (bytes, pause) = pacer.next_slice(PLENTY, *now);
+                let Slice { bytes, pause, .. } = pacer.next_slice(PLENTY, *now);
                 assert!(
                     bytes.is_multiple_of(ALIGNED as u64) && pause < 13 * MS,
                     "{bytes} after {pause:?}"
@@ -127,17 +162,32 @@ mod tests {
     }
 
     #[test]
+    fn freeing_pauses_only_beside_the_journals_and_outruns_them() {
+        let (pacer, mut now) = (Pacer::default(), Instant::now());
+        let pauses = [10, 1_000].map(|journals| {
+            written_beside(&pacer, &mut now, journals);
+            pacer.pause_after_freeing(100_000_000, now).as_millis()
+        });
+        assert_eq!(pauses, [100, 12]);
+        assert!(pacer
+            .pause_after_freeing(PLENTY, now + IDLE_AFTER)
+            .is_zero());
+    }
+
+    #[test]
     fn idle_journals_hold_nothing_back_and_unused_time_is_not_saved_up() {
         let (pacer, mut now) = (Pacer::default(), Instant::now());
+        let next = |wanted, now| {
+            let it = pacer.next_slice(wanted, now);
+            (it.bytes, it.pause.as_nanos(), it.is_awaited)
+        };
         for _ in 0..2 {
-            assert_eq!(pacer.next_slice(PLENTY, now), (PLENTY, Duration::ZERO));
+            assert_eq!(next(PLENTY, now), (IDLE_SLICE_BYTES, 0, true));
+            assert_eq!(next(8_192, now), (8_192, 0, false));
             pacer.record_block(ALIGNED, now);
             now += 19 * MS;
-            assert_eq!(pacer.next_slice(8_192, now), (8_192, Duration::ZERO));
-            assert_eq!(
-                pacer.next_slice(PLENTY, now),
-                (401_408, Duration::from_nanos(40_960))
-            );
+            assert_eq!(next(8_192, now), (8_192, 0, true));
+            assert_eq!(next(PLENTY, now), (401_408, 40_960, true));
             now += MS;
         }
     }

@@ -1,313 +1,197 @@
-//! Reads segments for consumers, followers and compaction, and chooses between direct I/O and the page cache.
+//! Reads segments for consumers, followers and compaction, through the page cache.
 //!
-//! A large read of uncached data goes directly into the memory from which the socket sends it. That saves a new page
-//! and a copy per 4 KiB. All other reads use the page cache, where the kernel reads ahead and readers share the data.
+//! Linux treats a page that was written once like one that was read once, so a replay of old data would push all recent
+//! data out. The pages that reads have loaded therefore get a share of the memory, and beyond it the oldest are dropped.
 //!
-//! Each read opens its file again, because another thread may rename, truncate or unlink it. Only the windows of
-//! `read_ahead.rs` outlive a read.
+//! Each read opens its file again, because another thread may rename, truncate or unlink it.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::fs::File;
+use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use rustix::fs::{fcntl_setfl, OFlags};
-use seedlog_base::memory::is_cached;
-use seedlog_base::os;
-use seedlog_core::disk::{DiskRequest, Path as Name};
+use rustix::fs::OFlags;
+use seedlog_base::{memory, os};
 
 use crate::handle::{open_to_read, read_exact};
 use crate::planted::planted;
-use crate::read_ahead::{Blocks, Windows, KEPT_FOR, RESERVE};
 
-/// Smaller reads would wait for the device too often, and leave too much of a huge page unused.
-const DIRECT_FROM: usize = 512 << 10;
-/// For this long after a read, a segment's appends stay in the page cache, because that consumer will reach them.
-const FOLLOWED_FOR: Duration = Duration::from_secs(10);
-/// Two reads within this time count as related: they either share their bytes or form a sequence.
-const SHARED_WITHIN: Duration = Duration::from_millis(500);
-/// The number of large reads that a shard remembers.
-const RECENT_MAX: usize = 256;
-/// There are no buffers for more windows than this.
-const PLANNED_MAX: usize = 16;
+/// Loaded pages may take the memory divided by this.
+const SHARE: u64 = 4;
+/// A read counts as at least this many bytes, which bounds the list of reads.
+const LOAD_MIN: u64 = 256 << 10;
 
-/// The recent segment reads of a shard, shared by all its disk threads.
-#[derive(Clone, Debug, Default)]
-pub struct Recent(Arc<Mutex<Reads>>);
-
-#[derive(Debug, Default)]
-struct Reads {
-    large: VecDeque<(Name, Range<u64>, Instant)>,
-    /// When each file was last read.
-    files: BTreeMap<Name, Instant>,
-    pruned_at: Option<Instant>,
-    windows: Windows,
-}
-
-/// How a large read relates to the recent ones.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Pattern {
-    /// A recent read covered its midpoint.
-    Shared,
-    /// It starts where a recent read ended.
-    Sequential,
-    Random,
-}
-
-/// The read state of one disk thread.
-#[derive(Debug, Default)]
+/// Reads segments, and lists what that has loaded from the device. The threads of all shards share the list.
+#[derive(Clone, Debug)]
 pub struct Reader {
-    recent: Recent,
-    /// The ranges that sequential readers are expected to request next.
-    planned: VecDeque<(Name, Range<u64>)>,
-    /// Whether windows that this thread has read may still be listed.
-    has_windows: bool,
+    bytes_max: u64,
+    loads: Arc<Mutex<Loads>>,
 }
 
-impl Recent {
-    fn reads(&self) -> MutexGuard<'_, Reads> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+#[derive(Debug, Default)]
+struct Loads {
+    /// The oldest comes first.
+    list: VecDeque<Load>,
+    bytes: u64,
+}
 
-    /// Whether a consumer has recently read this segment.
-    pub fn is_followed(&self, name: &str, now: Instant) -> bool {
-        self.reads()
-            .files
-            .get(name)
-            .is_some_and(|at| now < *at + FOLLOWED_FOR)
-    }
+#[derive(Debug)]
+struct Load {
+    path: PathBuf,
+    range: Range<u64>,
+    bytes: u64,
+}
 
-    fn follow(&self, name: &Name, now: Instant) {
-        let mut reads = self.reads();
-        if reads.pruned_at.is_none_or(|at| at + FOLLOWED_FOR <= now) {
-            reads.pruned_at = Some(now);
-            reads.files.retain(|_, at| now < *at + FOLLOWED_FOR);
-        }
-        reads.files.insert(name.clone(), now);
-    }
-
-    /// See [`Windows::after`].
-    pub fn after(&self, request: &DiskRequest) {
-        self.reads().windows.after(request);
-    }
-
-    /// Records a large read, and classifies it.
-    fn classify(&self, name: &Name, range: Range<u64>, now: Instant) -> Pattern {
-        let (middle, large) = (range.start.midpoint(range.end), &mut self.reads().large);
-        let mut before = large
-            .iter()
-            .filter(|(file, _, at)| now < *at + SHARED_WITHIN && file == name);
-        let pattern = if before.clone().any(|it| it.1.contains(&middle)) {
-            Pattern::Shared
-        } else if before.any(|it| it.1.end == range.start) {
-            Pattern::Sequential
-        } else {
-            Pattern::Random
-        };
-        large.truncate(RECENT_MAX - 1);
-        large.push_front((name.clone(), range, now));
-        pattern
+impl Default for Reader {
+    fn default() -> Reader {
+        Reader::within(memory::limit())
     }
 }
 
 impl Reader {
-    /// Creates a reader that shares `recent` with the other threads of its shard.
-    pub fn new(recent: Recent) -> Reader {
+    /// Creates the reader of a broker that may use `memory` bytes.
+    pub fn within(memory: u64) -> Reader {
         Reader {
-            recent,
-            ..Reader::default()
+            bytes_max: memory / SHARE,
+            loads: Arc::default(),
         }
     }
 
-    /// The state that is shared with the shard's other threads.
-    pub fn recent(&self) -> &Recent {
-        &self.recent
-    }
-
-    /// Reads a range of a file below `root`. The result is shorter only at the end of the file.
-    pub fn read(
-        &mut self,
-        root: &Path,
-        name: &Name,
-        range: Range<u64>,
-        now: Instant,
-    ) -> io::Result<Bytes> {
-        let (file, size) = open_to_read(&root.join(&**name), OFlags::NONBLOCK)?;
-        let (offset, len) = (
-            range.start,
-            range.end.min(size).saturating_sub(range.start) as usize,
-        );
-        seedlog_base::memory::check_fits(len)?;
-        // Probe the inside of the range, because both ends of an append are always cached.
-        let inside = [1, 3].map(|fifths| offset + len as u64 * fifths / 5);
-        let pattern = (len >= DIRECT_FROM).then(|| self.recent.classify(name, range, now));
-        let is_cold = pattern.is_some_and(|it| it != Pattern::Shared)
-            && !inside.iter().all(|at| is_cached(&file, *at));
-        self.recent.follow(name, now);
-        self.planned
-            .retain(|it| (&it.0, it.1.start) != (name, offset));
-        let window = self.recent.reads().windows.take(name, offset, now);
-        if is_cold || window.is_some() {
-            if let Some(bytes) = read_direct(&file, offset, len, window) {
-                let next = offset + len as u64..size.min(offset + 2 * len as u64);
-                if is_cold
-                    && pattern == Some(Pattern::Sequential)
-                    && !next.is_empty()
-                    && self.planned.len() < PLANNED_MAX
-                {
-                    self.planned.push_back((name.clone(), next));
-                }
-                return Ok(bytes);
-            }
-            if !planted!(FallbackStaysDirect) {
-                fcntl_setfl(&file, OFlags::empty())?;
+    /// Reads `len` bytes, or fewer at the end of the file.
+    pub fn read(&self, path: PathBuf, offset: u64, len: u64) -> io::Result<Bytes> {
+        let (file, size) = open_to_read(&path, OFlags::NONBLOCK)?;
+        let len = len.min(size.saturating_sub(offset));
+        memory::check_fits(len as usize)?;
+        let before = os::bytes_read_by_thread();
+        let read = read_exact(&file, offset, len as usize)?;
+        let loaded = os::bytes_read_by_thread().saturating_sub(before);
+        // The thread may have only one file open.
+        drop(file);
+        if loaded > 0 && !planted!(ReplayKeepsPages) {
+            // The kernel's read-ahead may begin as far beyond the read as it is long.
+            let range = offset..offset + len + 2 * loaded;
+            for it in self.record(Load {
+                path,
+                range,
+                bytes: loaded.max(LOAD_MIN),
+            }) {
+                // The file may be gone, and its pages with it.
+                let _ = drop_cached(&it.path, it.range);
             }
         }
-        Ok(read_exact(&file, offset, len)?.into())
+        Ok(read.into())
     }
 
-    /// How long the thread may wait for a job before it must call [`Reader::idle`]. `None` means forever.
-    pub fn idle_after(&self) -> Option<Duration> {
-        if self.planned.is_empty() {
-            self.has_windows.then_some(KEPT_FOR)
-        } else {
-            Some(Duration::ZERO)
-        }
-    }
-
-    /// Drops expired windows, and reads one planned window. An error is ignored: the real read will meet it.
-    pub fn idle(&mut self, root: &Path, now: Instant) {
-        self.has_windows = self.recent.reads().windows.expire(now);
-        let Some((name, range)) = self.planned.pop_front() else {
-            return;
+    /// Lists a load, and returns those that no longer fit.
+    fn record(&self, load: Load) -> Vec<Load> {
+        let mut loads = self.loads.lock().unwrap_or_else(PoisonError::into_inner);
+        loads.bytes += load.bytes;
+        loads.list.push_back(load);
+        let oldest = || {
+            let it = (loads.bytes > self.bytes_max).then(|| loads.list.pop_front())??;
+            loads.bytes -= it.bytes;
+            Some(it)
         };
-        let (path, len) = (root.join(&*name), (range.end - range.start) as usize);
-        let Some(blocks) = Blocks::new(range.start, len, RESERVE) else {
-            return;
-        };
-        let number = self.recent.reads().windows.begin(name, range, now);
-        let opened = os::O_DIRECT.and_then(|it| open_to_read(&path, it | OFlags::NONBLOCK).ok());
-        let blocks = opened.and_then(|(file, _)| blocks.fill(&file, len));
-        self.recent.reads().windows.end(number, blocks);
-        self.has_windows = true;
+        Vec::from_iter(std::iter::from_fn(oldest))
     }
 }
 
-/// Reads with direct I/O. Returns `None` on any failure: the caller then reads through the page cache, and reports that
-/// read's error.
-fn read_direct(file: &File, offset: u64, len: usize, window: Option<Blocks>) -> Option<Bytes> {
-    fcntl_setfl(file, os::O_DIRECT?).ok()?;
-    let ahead = window.and_then(|it| it.read(file, len));
-    ahead.or_else(|| Blocks::new(offset, len, 0)?.read(file, len))
+fn drop_cached(path: &Path, range: Range<u64>) -> io::Result<()> {
+    Ok(os::drop_cached(
+        &open_to_read(path, OFlags::NONBLOCK)?.0,
+        range,
+    )?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::handle::{cache_can_be_seen, Segment, MIB};
-    use crate::read_ahead::POOL_USER;
 
-    fn read(recent: &Recent, segment: &Segment, range: Range<u64>, now: Instant) {
-        let name = segment.name();
-        let read = Reader::new(recent.clone())
-            .read(Path::new(""), &name, range.clone(), now)
-            .expect("read");
+    /// Reads and verifies a range. Returns whether that has reached the device.
+    fn loads(reader: &Reader, segment: &Segment, range: Range<u64>) -> bool {
+        let before = os::bytes_read_by_thread();
+        let read = reader.read(segment.path.clone(), range.start, range.end - range.start);
         let within = |at: u64| segment.held.len().min(at as usize);
-        assert!(
-            read == segment.held[within(range.start)..within(range.end)],
-            "{range:?}"
-        );
+        let held = &segment.held[within(range.start)..within(range.end)];
+        assert!(read.expect("read") == held, "{range:?}");
+        os::bytes_read_by_thread() > before
     }
 
     #[test]
-    fn a_read_gives_exactly_its_bytes_with_a_last_block_that_is_not_on_the_device_yet() {
-        let _exclusive = POOL_USER.lock();
-        let mut segment = Segment::new("exact");
-        segment.append(&[5 * MIB + 77], false);
+    fn what_was_written_is_read_from_memory() {
+        let mut segment = Segment::new("written");
+        segment.append(&[5 * MIB + 77]);
+        segment.other.sync_all().expect("synced");
         for range in [
             4 * MIB + 1..6 * MIB,
-            0..2 * MIB,
             4_095..2 * MIB + 1,
             7..16,
             6 * MIB..7 * MIB,
         ] {
-            read(&Recent::default(), &segment, range, Instant::now());
+            assert!(!loads(&Reader::within(0), &segment, range));
         }
     }
 
     #[test]
-    fn a_file_that_has_become_shorter_gives_nothing_of_the_buffers_last_user() {
-        let _exclusive = POOL_USER.lock();
-        let mut segment = Segment::new("shorter");
-        segment.append(&[MIB], false);
-        let file = File::open(&segment.path).expect("open");
+    fn what_was_loaded_serves_the_next_reader() {
+        let mut segment = Segment::new("loaded");
+        segment.append(&[MIB]);
+        segment.forget();
+        let reader = Reader::within(1 << 30);
+        let twice = [(); 2].map(|()| loads(&reader, &segment, 0..MIB));
+        assert_eq!(twice, [cache_can_be_seen("loaded-seen"), false]);
+    }
+
+    #[test]
+    fn the_oldest_loads_make_space_for_a_new_one() {
+        let reader = Reader::within(SHARE * 3 * MIB);
+        let dropped = [(0, 1), (1, 1), (2, 1), (3, 2), (4, 4)].map(|(nth, mib)| {
+            let load = Load {
+                path: PathBuf::new(),
+                range: nth..nth + 1,
+                bytes: mib * MIB,
+            };
+            Vec::from_iter(reader.record(load).iter().map(|it| it.range.start))
+        });
+        assert_eq!(dropped, [vec![], vec![], vec![], vec![0, 1], vec![2, 3, 4]]);
+    }
+
+    #[test]
+    fn a_read_succeeds_if_the_file_of_an_older_load_is_gone() {
+        let mut segment = Segment::new("after-gone");
+        segment.append(&[MIB]);
+        segment.forget();
+        let reader = Reader::within(SHARE * MIB);
+        let path = segment.path.with_extension("gone");
+        assert!(reader
+            .record(Load {
+                path,
+                range: 0..MIB,
+                bytes: MIB
+            })
+            .is_empty());
         assert_eq!(
-            read_direct(&file, 1, MIB as usize, None).map(|it| it.len()),
-            None
+            loads(&reader, &segment, 0..MIB),
+            cache_can_be_seen("gone-seen")
         );
     }
 
-    /// Slow consumers hold their responses until the pool is used up, and then release some.
     #[test]
-    fn responses_keep_their_bytes_while_buffers_are_reused_or_exhausted() {
-        let _exclusive = POOL_USER.lock();
-        let (mut segment, mut kept) = (Segment::new("slow"), Vec::new());
-        let name = segment.name();
-        for nth in 0..45 {
-            let from = segment.held.len();
-            segment.append(&[MIB + nth * 1_009], false);
-            let range = from as u64..segment.held.len() as u64;
-            let bytes = Reader::default().read(Path::new(""), &name, range, Instant::now());
-            kept.push((from..segment.held.len(), bytes.expect("read")));
-            if nth >= 30 {
-                kept.swap_remove(nth as usize % 20);
-            }
-            assert!(
-                kept.iter()
-                    .all(|(range, bytes)| bytes[..] == segment.held[range.clone()]),
-                "{nth}"
-            );
+    fn a_replay_keeps_only_its_newest_pages() {
+        let (mut old, mut recent) = (Segment::new("old"), Segment::new("recent"));
+        old.append(&[96 * MIB]);
+        old.forget();
+        recent.append(&[MIB]);
+        let reader = Reader::within(SHARE * 48 * MIB);
+        loads(&reader, &recent, 0..MIB);
+        for nth in 0..96 {
+            loads(&reader, &old, nth * MIB..(nth + 1) * MIB);
         }
-    }
-
-    #[test]
-    fn pages_are_taken_only_once_bytes_have_a_second_reader() {
-        let _exclusive = POOL_USER.lock();
-        let (mut segment, recent, now) =
-            (Segment::new("shared"), Recent::default(), Instant::now());
-        segment.append(&[MIB], false);
-        let (blind, file) = (
-            !cache_can_be_seen("reads"),
-            File::open(&segment.path).expect("open"),
-        );
-        for (at, wanted) in [
-            (now, blind),
-            (now + SHARED_WITHIN, blind),
-            (now + SHARED_WITHIN, true),
-        ] {
-            read(&recent, &segment, 0..MIB, at);
-            assert!(
-                blind || is_cached(&file, MIB / 2) == wanted,
-                "{:?}",
-                at - now
-            );
-        }
-    }
-
-    #[test]
-    fn a_segment_is_followed_for_a_while_after_a_read() {
-        let (recent, now) = (Recent::default(), Instant::now());
-        recent.follow(&"1".into(), now);
-        let requested = [("1", now), ("1", now + FOLLOWED_FOR), ("0", now)];
-        assert_eq!(
-            requested.map(|(name, at)| recent.is_followed(name, at)),
-            [true, false, false]
-        );
-        recent.follow(&"2".into(), now + FOLLOWED_FOR);
-        assert_eq!(recent.reads().files.len(), 1);
+        let again = [(&recent, 0), (&old, 95 * MIB), (&old, 8 * MIB)];
+        let again = again.map(|(segment, at)| loads(&reader, segment, at..at + MIB));
+        assert_eq!(again, [false, false, cache_can_be_seen("replay")]);
     }
 }

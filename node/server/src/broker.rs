@@ -21,8 +21,10 @@ use seedlog_core::contract::{Halt, ShardEvent};
 use seedlog_core::ids::ShardId;
 use seedlog_disk::completions::Completions;
 use seedlog_disk::data_dir::{DataDir, WatchedFiles};
+use seedlog_disk::deletion::Deleter;
 use seedlog_disk::executor::Executor;
 use seedlog_disk::last_run::RunState;
+use seedlog_disk::reads::Reader;
 use seedlog_disk::shard_config::shard_config;
 use seedlog_disk::slow_disk::SlowDisk;
 use seedlog_disk::worker::Device;
@@ -170,8 +172,10 @@ async fn serve(
     mut signals: Signals,
     on_ready: impl Fn(Endpoints),
 ) -> Result<(), ServerError> {
+    let memory_limit = options.settings.memory_limit();
+    memory::fit_allocator_to(memory_limit);
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let cores = default_shards(cores, memory::limit());
+    let cores = default_shards(cores, memory_limit);
     let wanted = match options.shards {
         0 if options.with_peers().is_some() => Some(data_dir.shards_to_run(0)?)
             .filter(|it| *it > 0)
@@ -264,11 +268,14 @@ impl Shards {
         if let Some(peers) = &peers {
             peers.deliver_to(&sends);
         }
+        let memory_limit = options.settings.memory_limit();
         let device = Device {
             slow_disk: SlowDisk::new(options.disk_bytes_per_second),
+            reader: Reader::within(memory_limit),
+            deleter: Deleter::new(files.per_thread),
             ..Device::default()
         };
-        let journal_admission = JournalAdmission::within(memory::limit());
+        let journal_admission = JournalAdmission::within(memory_limit);
         handle.shards.send_replace(sends.clone());
         let sockets = files.sockets.min(options.settings.max_connections());
         handle.status.sockets.store(sockets as usize, Relaxed);
@@ -335,7 +342,6 @@ impl Shards {
     fn poll(&self, data_dir: &DataDir, run: &mut Run, is_starting: bool) {
         self.handle.status.space.refresh(&data_dir.path);
         memory::purge_if_due();
-        seedlog_disk::read_ahead::BUFFERS.trim();
         if is_starting && self.peers.is_some() {
             let wait = self.handle.status.describe_wait();
             systemd::status(&wait);

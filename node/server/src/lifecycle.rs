@@ -27,6 +27,19 @@ pub struct Run<'a> {
     warned_at: Instant,
 }
 
+/// Adds the memory limit, and the sizes of the pools that follow from it.
+fn with_memory(line: Line, options: &Options, shards: u16) -> Line {
+    let (it, shards) = (options.settings.shard_limits(shards), u64::from(shards));
+    let requests = it.produce_bytes + it.request_bytes + it.parked_bytes + it.frame_bytes;
+    line.with("memory_limit_bytes", options.settings.memory_limit())
+        .with("request_pool_bytes", shards * requests)
+        .with(
+            "response_pool_bytes",
+            shards * (it.fetch_bytes + it.reply_bytes),
+        )
+        .with("journal_memory_bytes", shards * it.tail_bytes)
+}
+
 impl<'a> Run<'a> {
     /// Logs the start.
     pub fn begin(
@@ -54,7 +67,7 @@ impl<'a> Run<'a> {
         let address = |(host, port): &(String, u16)| join_host_port(host, (*port).into());
         let node = data_dir.stamp.node.0;
         let listeners = Vec::from_iter(listeners.iter().filter(|it| !it.is_http));
-        Line::event(
+        let line = Line::event(
             level,
             "starting",
             format!("seedlog {VERSION} starts as node {node}; {story}"),
@@ -77,9 +90,8 @@ impl<'a> Run<'a> {
             "peer_address",
             options.with_peers().map(|it| it.me.address.as_str()),
         )
-        .with("last_run", last_run)
-        .of(options.label())
-        .log();
+        .with("last_run", last_run);
+        with_memory(line, options, shards).of(options.label()).log();
         exposure::warn_of_flags(options);
         let began = Instant::now();
         Run {

@@ -33,6 +33,16 @@ pub fn event(log: &Path, fields: Value) -> Value {
 }
 
 #[test]
+fn a_start_says_what_its_memory_limit_leaves_for_the_pools() {
+    let root = scratch_dir("memory-limit");
+    let (mut command, log) = (dev(&root.join("data")), root.join("log"));
+    command.args(["--shards=2", "--config=memory.limit.bytes=576MiB"]);
+    let _broker = started(logging_to(&mut command, &log));
+    let line = json!({"event": "starting", "memory_limit_bytes": 576 << 20, "response_pool_bytes": 96 << 20});
+    event(&log, line);
+}
+
+#[test]
 fn a_start_says_how_the_last_run_ended() {
     let root = scratch_dir("last-run");
     let (data, log) = (root.join("data"), root.join("log"));

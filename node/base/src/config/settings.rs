@@ -12,8 +12,10 @@ use seedlog_core::image::{broker_name_of, is_cluster_config};
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
 
+use crate::config::pools;
 use crate::config::suggest::closest;
 use crate::config::units::{name_and_value, NotNameValue};
+use crate::memory;
 use crate::security::principal_rules::PrincipalRules;
 
 const AUTO_CREATE: &str = "auto.create.topics.enable";
@@ -23,6 +25,7 @@ const REQUEST_MAX: &str = "socket.request.max.bytes";
 const IDLE: &str = "connections.max.idle.ms";
 const JOURNAL_MEMORY: &str = "journal.memory.bytes";
 const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
+const MEMORY_LIMIT: &str = "memory.limit.bytes";
 const PRINCIPAL_RULES: &str = "ssl.principal.mapping.rules";
 
 /// The default of `fetch.max.bytes`. Kafka's is 55 MiB, but librdkafka reads smaller responses faster: it takes one
@@ -72,6 +75,8 @@ pub struct BrokerSettings {
     auto_create_topics: bool,
     default_partitions: u32,
     fetch_max_bytes: Option<usize>,
+    journal_memory_bytes: Option<u64>,
+    memory_limit: Option<u64>,
     limits: Limits,
     settings: Settings,
     /// `ssl.principal.mapping.rules`.
@@ -124,6 +129,8 @@ impl BrokerSettings {
             auto_create_topics: true,
             default_partitions: 1,
             fetch_max_bytes: None,
+            journal_memory_bytes: None,
+            memory_limit: None,
             limits: Limits::DEFAULT,
             settings: Settings::DEFAULT,
             principal_rules: PrincipalRules::default(),
@@ -151,7 +158,9 @@ impl BrokerSettings {
             REQUEST_MAX => self.limits.request_max_bytes = within(1..=i32::MAX as u64)? as usize,
             IDLE if value.trim() == "-1" => self.limits.idle_ms = u64::MAX,
             IDLE => self.limits.idle_ms = within(1..=i64::MAX as u64)?,
-            JOURNAL_MEMORY => self.limits.tail_bytes = within(1 << 20..=1 << 40)?,
+            JOURNAL_MEMORY => self.journal_memory_bytes = Some(within(1 << 20..=1 << 40)?),
+            MEMORY_LIMIT if value.trim() == "-1" => self.memory_limit = None,
+            MEMORY_LIMIT => self.memory_limit = Some(within(64 << 20..=i64::MAX as u64)?),
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
             PRINCIPAL_RULES => {
                 self.principal_rules =
@@ -193,19 +202,33 @@ impl BrokerSettings {
         })
     }
 
+    /// The bytes of memory that the broker plans with.
+    pub fn memory_limit(&self) -> u64 {
+        self.memory_limit.unwrap_or_else(memory::limit)
+    }
+
+    /// The bounds of each shard, in a broker with so many.
+    pub fn shard_limits(&self, shards: u16) -> Limits {
+        let sized = pools::within(self.memory_limit(), self.limits);
+        let by_shards = (FETCH_MAX_PER_SHARD * usize::from(shards))
+            .clamp(FETCH_MAX_DEFAULT, 2 * FETCH_MAX_DEFAULT);
+        // One response must leave most of a small pool to the others.
+        let fetch_default = by_shards.min(sized.fetch_bytes as usize / 8);
+        let limits = Limits {
+            fetch_max_bytes: self.fetch_max_bytes.unwrap_or(fetch_default),
+            tail_bytes: self.journal_memory_bytes.unwrap_or(sized.tail_bytes),
+            ..sized
+        };
+        limits.for_shards(shards)
+    }
+
     /// Applies the settings to a shard's config.
     pub fn applied_to(&self, config: Config) -> Config {
-        let by_shards = (FETCH_MAX_PER_SHARD * usize::from(config.shards))
-            .clamp(FETCH_MAX_DEFAULT, 2 * FETCH_MAX_DEFAULT);
-        let limits = Limits {
-            fetch_max_bytes: self.fetch_max_bytes.unwrap_or(by_shards),
-            ..self.limits
-        };
         Config {
             auto_create_topics: self.auto_create_topics,
             default_partitions: self.default_partitions,
             settings: self.settings,
-            limits: limits.for_shards(config.shards),
+            limits: self.shard_limits(config.shards),
             ..config
         }
     }
@@ -249,6 +272,12 @@ impl BrokerSettings {
                 Limits::DEFAULT.through_bytes.to_string(),
                 "When this many bytes of one partition wait for the disk, they are synced directly in the segment \
                  and bypass the journal; 0 disables this.",
+            ),
+            (
+                MEMORY_LIMIT,
+                "-1".into(),
+                "The memory that the broker plans with; -1 for that of its machine or container. Below 1 GiB, its \
+                 pools and the defaults of fetch.max.bytes and journal.memory.bytes shrink.",
             ),
             (
                 PRINCIPAL_RULES,
@@ -301,6 +330,22 @@ mod tests {
                 "{name}"
             );
         }
+    }
+
+    #[test]
+    fn a_memory_limit_shrinks_defaults_and_leaves_settings() {
+        let limits = |texts: &[&str]| {
+            let texts = Vec::from_iter(texts.iter().map(|it| it.to_string()));
+            let it = BrokerSettings::parse(&texts)
+                .expect("taken")
+                .shard_limits(8);
+            [it.produce_bytes, it.tail_bytes, it.fetch_max_bytes as u64].map(|it| it >> 20)
+        };
+        let small = "memory.limit.bytes=576MiB";
+        assert_eq!(limits(&["memory.limit.bytes=1GiB"]), [16, 12, 16]);
+        assert_eq!(limits(&[small]), [8, 6, 10]);
+        let set = ["journal.memory.bytes=48MiB", "fetch.max.bytes=50MiB", small];
+        assert_eq!(limits(&set), [8, 12, 50]);
     }
 
     #[test]

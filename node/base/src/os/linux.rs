@@ -2,7 +2,9 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::num::NonZeroU64;
+use std::ops::Range;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::SocketAddr;
 
@@ -35,9 +37,45 @@ pub fn unshare(file: &File, len: u64) -> Result<()> {
     fallocate(file, FallocateFlags::UNSHARE_RANGE, 0, len)
 }
 
-/// Drops the file's clean pages from the page cache, from this offset on.
-pub fn drop_cached(file: &File, offset: u64) -> Result<()> {
-    rustix::fs::fadvise(file, offset, None, Advice::DontNeed)
+/// Drops the clean pages of this range from the page cache.
+pub fn drop_cached(file: &File, range: Range<u64>) -> Result<()> {
+    let len = NonZeroU64::new(range.end.saturating_sub(range.start));
+    len.map_or(Ok(()), |_| {
+        rustix::fs::fadvise(file, range.start, len, Advice::DontNeed)
+    })
+}
+
+/// Hands the dirty pages of this range to the device, and waits for it. That does not make them durable.
+///
+/// Linux reports a failed page once, so a later sync may succeed after an error of this call.
+#[allow(unsafe_code, reason = "rustix has no sync_file_range")]
+pub fn write_back(file: &File, range: Range<u64>) -> io::Result<()> {
+    let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
+        | libc::SYNC_FILE_RANGE_WRITE
+        | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    let (offset, len) = (range.start as _, (range.end - range.start) as _);
+    // SAFETY: it takes no pointer.
+    if unsafe { libc::sync_file_range(file.as_raw_fd(), offset, len, flags) } == 0 {
+        return Ok(());
+    }
+    // Some sandboxes lack the call. The sync then writes the pages.
+    let error = io::Error::last_os_error();
+    match Errno::from_io_error(&error) {
+        Some(Errno::NOSYS) => Ok(()),
+        _ => Err(error),
+    }
+}
+
+/// The bytes that this thread has made devices read, with the kernel's read-ahead.
+#[allow(unsafe_code, reason = "rustix has no getrusage")]
+pub fn bytes_read_by_thread() -> u64 {
+    // SAFETY: all zeroes are a valid `rusage`, and the call only fills it in.
+    let usage = unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        libc::getrusage(libc::RUSAGE_THREAD, &mut usage);
+        usage
+    };
+    usage.ru_inblock as u64 * 512
 }
 
 /// The magic number of a file's file system, as statfs(2) lists it.

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io;
 use std::net::TcpStream;
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::SocketAddr;
 use std::process::{Command, Stdio};
@@ -31,8 +32,16 @@ pub fn allocate(_: &File, _: u64) -> Result<()> {
 
 pub use {allocate as allocate_ahead, allocate as unshare};
 
-pub fn drop_cached(_: &File, _: u64) -> Result<()> {
+pub fn drop_cached(_: &File, _: Range<u64>) -> Result<()> {
     Ok(())
+}
+
+pub fn write_back(_: &File, _: Range<u64>) -> io::Result<()> {
+    Ok(())
+}
+
+pub fn bytes_read_by_thread() -> u64 {
+    0
 }
 
 pub fn file_system_magic(_: &File) -> Result<Option<u32>> {

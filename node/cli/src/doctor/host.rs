@@ -13,8 +13,8 @@ use seedlog_server::descriptors::{raise_open_files, Descriptors};
 
 use super::finding::Finding;
 
-/// The default pools for requests, responses and batches add up to most of this.
-const MEMORY_MIN: u64 = 1 << 30;
+/// The smallest limit under which a broker is tested.
+const MEMORY_MIN: u64 = 256 << 20;
 /// The default `segment.bytes`.
 const SEGMENT_BYTES: u64 = 1 << 30;
 const SWAPPINESS_MAX: u32 = 10;
@@ -71,7 +71,7 @@ impl Host {
             ),
             Finding::new("memory", ByteSize(self.memory).to_string()).warning_if(
                 self.memory < MEMORY_MIN,
-                "The pools for clients do not shrink with the limit, so a burst can get the broker killed. Allow 2 GiB.",
+                "A burst can get the broker killed. Allow 256 MiB, and more to serve consumers from the page cache.",
             ),
             Finding::new("swap", swap.unwrap_or("off".into())).warning_if(
                 self.swappiness.is_some_and(|it| it > SWAPPINESS_MAX),
@@ -79,7 +79,7 @@ impl Host {
             ),
             Finding::new("huge pages", self.huge_pages.as_deref().unwrap_or("unknown")).warning_if(
                 self.huge_pages.as_deref() == Some("never"),
-                "Direct I/O may be half as fast. Write `madvise` to /sys/kernel/mm/transparent_hugepage/enabled.",
+                "Large writes to the journal may be half as fast. Write `madvise` to /sys/kernel/mm/transparent_hugepage/enabled.",
             ),
             Finding::new("kernel", &self.kernel).warning_if(
                 !reports_errors(&self.kernel),
@@ -136,7 +136,7 @@ mod tests {
             named(|it| it.file_bytes_max = Some(1 << 20)),
             "file size: Problem"
         );
-        assert_eq!(named(|it| it.memory = 512 << 20), "memory: Warning");
+        assert_eq!(named(|it| it.memory = 128 << 20), "memory: Warning");
         assert_eq!(named(|it| it.swappiness = Some(60)), "swap: Warning");
         assert_eq!(
             named(|it| it.huge_pages = Some("never".into())),

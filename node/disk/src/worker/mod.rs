@@ -21,20 +21,20 @@ use seedlog_core::disk::{DiskDone, DiskError, DiskOp, DiskRequest, DiskResult};
 use tracing::Level;
 
 use crate::completions::Completions;
+use crate::deletion::Deleter;
 use crate::handle::{not_a_file, open_to_read, read_exact, Handle, IoFailure, WriteBuffer};
-use crate::huge_pages::ALIGNED;
+use crate::huge_pages::{ALIGNED, HUGE_PAGE};
 use crate::journal_zeroing::UnwrittenRange;
 use crate::open_files::OpenFiles;
 use crate::pacing::Pacer;
 use crate::planted::planted;
-use crate::reads::{Reader, Recent};
+use crate::reads::Reader;
 use crate::slow_disk::SlowDisk;
 use crate::syncs::Syncs;
 
 /// The minimum time between two log lines about a worker's failed operations.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
-/// An idle worker frees its write buffer after this time. Otherwise each of a shard's six write-through threads would
-/// keep a huge page.
+/// An idle worker frees its write buffer after this time. Otherwise an idle broker would keep a huge page for each journal.
 const BUFFER_KEPT_FOR: Duration = Duration::from_millis(500);
 /// The size of one write of zeroes, on a file system without `fallocate`.
 const ZEROES_AT_ONCE: usize = 1 << 20;
@@ -84,6 +84,8 @@ pub enum Job {
 pub struct Device {
     pub slow_disk: SlowDisk,
     pub pacer: Pacer,
+    pub reader: Reader,
+    pub deleter: Deleter,
 }
 
 /// The state of one worker thread.
@@ -96,7 +98,6 @@ pub struct Worker {
     lost: bool,
     buffer: WriteBuffer,
     device: Device,
-    reader: Reader,
     unwritten: UnwrittenRange,
     /// Limits the log, because a failing disk fails many operations.
     warnings: RateLimited,
@@ -188,21 +189,14 @@ impl Worker {
             lost: false,
             buffer: WriteBuffer::default(),
             device: Device::default(),
-            reader: Reader::default(),
             unwritten: UnwrittenRange::default(),
             warnings: RateLimited::every(WARN_INTERVAL),
         })
     }
 
     /// Executes jobs in order, until the shard is gone.
-    pub fn run(
-        mut self,
-        device: Device,
-        recent: Recent,
-        receive: &Receiver<Job>,
-        done: &Completions,
-    ) {
-        (self.device, self.reader) = (device, Reader::new(recent));
+    pub fn run(mut self, device: Device, receive: &Receiver<Job>, done: &Completions) {
+        self.device = device;
         while let Some(job) = self.next_job(receive) {
             let goes_on = match job {
                 Job::Op(DiskOp { op, request }) => {
@@ -222,14 +216,8 @@ impl Worker {
         self.wind_down(receive).or_else(|| receive.recv().ok())
     }
 
-    /// Reads ahead and later frees the write buffer, unless a job arrives first.
+    /// Frees the write buffer, unless a job arrives first.
     fn wind_down(&mut self, receive: &Receiver<Job>) -> Option<Job> {
-        while let Some(wait) = self.reader.idle_after() {
-            match receive.recv_timeout(wait) {
-                Err(RecvTimeoutError::Timeout) => self.reader.idle(&self.root, Instant::now()),
-                other => return other.ok(),
-            }
-        }
         if self.buffer.is_large() {
             match receive.recv_timeout(BUFFER_KEPT_FOR) {
                 Err(RecvTimeoutError::Timeout) => self.buffer = WriteBuffer::default(),
@@ -243,7 +231,6 @@ impl Worker {
     pub fn execute(&mut self, request: &DiskRequest) -> DiskResult {
         let outcome = self.try_execute(request);
         self.unwritten.after(request, outcome.is_ok());
-        self.reader.recent().after(request);
         outcome.map_err(|failure| {
             let (error, message) = failure.split();
             if let Some(message) = message {
@@ -267,12 +254,9 @@ impl Worker {
                 return Ok(DiskDone::Data(if *past_cache {
                     self.read_from_device(file, *offset, *len)?
                 } else {
-                    self.reader.read(
-                        &self.root,
-                        file,
-                        *offset..offset.saturating_add(*len),
-                        Instant::now(),
-                    )?
+                    self.device
+                        .reader
+                        .read(self.root.join(&**file), *offset, *len)?
                 }))
             }
             DiskRequest::Write {
@@ -315,7 +299,8 @@ impl Worker {
             },
             DiskRequest::Unlink { file } => {
                 self.open.remove(file);
-                match fs::remove_file(self.root.join(&**file)) {
+                let Device { deleter, pacer, .. } = &self.device;
+                match deleter.unlink(&self.root, file, pacer) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
                     other => other,
                 }
@@ -329,14 +314,12 @@ impl Worker {
     }
 
     fn read_from_device(&self, name: &str, offset: u64, len: u64) -> io::Result<Bytes> {
-        if offset.is_multiple_of(ALIGNED as u64) {
-            if let Some(bytes) = self.read_direct(name, offset, len) {
-                return Ok(bytes);
-            }
+        if let Some(bytes) = self.read_direct(name, offset, len) {
+            return Ok(bytes);
         }
         let (file, size) = open_to_read(&self.root.join(name), OFlags::NONBLOCK)?;
         // Clean pages are dropped, so that the bytes come from the device.
-        os::drop_cached(&file, 0)?;
+        os::drop_cached(&file, 0..size.next_multiple_of(HUGE_PAGE as u64))?;
         let wanted = len.min(size.saturating_sub(offset)) as usize;
         check_memory(name, size, wanted)?;
         Ok(read_exact(&file, offset, wanted)?.into())
@@ -351,16 +334,23 @@ impl Worker {
         check_memory(name, size, wanted).ok()?;
         // Dropping a mapping frees it at once. The allocator would keep the memory of all journals for a second, just
         // when recovery builds its logs.
-        let mut buffer = MmapMut::map_anon(wanted.next_multiple_of(ALIGNED)).ok()?;
+        let before = (offset % ALIGNED as u64) as usize;
+        let (start, end) = (offset - before as u64, before + wanted);
+        let mut buffer = MmapMut::map_anon(end.next_multiple_of(ALIGNED)).ok()?;
         let mut taken = 0;
-        while taken < wanted {
+        while taken < end {
             let rest = buffer.get_mut(taken..)?;
-            match file.read_at(rest, offset + taken as u64).ok()? {
+            match file.read_at(rest, start + taken as u64).ok()? {
                 0 => return None,
                 more => taken += more,
             }
         }
-        Some(Bytes::from_owner(buffer).slice(..wanted))
+        let from = if planted!(ReadFromBlockStart) {
+            0
+        } else {
+            before
+        };
+        Some(Bytes::from_owner(buffer).slice(from..from + wanted))
     }
 
     fn write(&mut self, name: &str, offset: u64, pieces: &[Bytes], sync: bool) -> Outcome {
@@ -377,17 +367,12 @@ impl Worker {
         }
         let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
         let handle = open(&mut self.open, &self.root, name, true)?;
-        if name.ends_with(".log") || name.ends_with(".seal") {
+        let is_segment = name.ends_with(".log") || name.ends_with(".seal");
+        if is_segment {
             check_continues(handle.file(), offset)?;
         }
-        if name.ends_with(".log") {
-            handle.append(
-                offset,
-                pieces,
-                &mut self.buffer,
-                self.reader.recent().is_followed(name, Instant::now()),
-                Some(&self.device.pacer).filter(|_| !is_through),
-            )?;
+        if is_segment && !sync {
+            handle.append(offset, pieces, &self.device.pacer)?;
         } else if whole && sync && name.ends_with(".ring") {
             let zeroes = self
                 .unwritten

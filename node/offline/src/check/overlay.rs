@@ -254,7 +254,7 @@ fn read_file(path: &Path, offset: u64, len: u64) -> io::Result<Vec<u8>> {
     let wanted = len.min(found.len().saturating_sub(offset)) as usize;
     worker::check_memory(&path.to_string_lossy(), found.len(), wanted)?;
     // Read from the device if possible: the page cache may hide damage.
-    let _ = seedlog_base::os::drop_cached(&file, offset);
+    let _ = seedlog_base::os::drop_cached(&file, offset..found.len());
     let mut bytes = vec![0; wanted];
     file.read_exact_at(&mut bytes, offset)?;
     Ok(bytes)
