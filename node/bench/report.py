@@ -46,6 +46,11 @@ class Setup:
     numbers: Iterator[int] = field(default_factory=itertools.count)
 
 
+def logged(cluster: Running, values: Round) -> Round:
+    print(f"  {cluster.subject.name}:", *(f"{it:.2f}" for it in values.values()), file=sys.stderr)
+    return values
+
+
 def usual_load(setup: Setup, cluster: Running) -> Round:
     best = cluster.mixed(setup.tool, SECONDS)
     values = {
@@ -72,8 +77,7 @@ def one_round(setup: Setup, cluster: Running) -> Round:
         os.sync()
         values |= {(load.title, name): it for name, it in measure_load(cluster, setup.client, load).items()}
     values["After these loads", MEMORY] = cluster.resident_mib()
-    print(f"  {cluster.subject.name}:", *(f"{it:.2f}" for it in values.values()), file=sys.stderr)
-    return values
+    return logged(cluster, values)
 
 
 def costs_of_round(setup: Setup, cluster: Running) -> list[float]:
@@ -84,8 +88,7 @@ def disk_round(setup: Setup, parts: list[str], cluster: Running) -> Round:
     bench = disks.Bench(setup.tool, setup.client, cluster)
     values = {row: value for it in parts for row, value in disks.LOADS[it](bench).items()}
     bench.delete_topics()
-    print(f"  {cluster.subject.name}:", *(f"{it:.2f}" for it in values.values()), file=sys.stderr)
-    return values
+    return logged(cluster, values)
 
 
 def measure(clusters: list[Running], run_round: Callable[[Running], Round]) -> Table:

@@ -12,7 +12,7 @@ use std::time::Duration;
 use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
 
 /// A broker with less memory shrinks its pools, and returns free memory sooner.
-pub(crate) const PLENTY: u64 = 1 << 30;
+pub(crate) const SMALL_BELOW: u64 = 1 << 30;
 /// `mi_option_purge_delay`, in milliseconds. The bindings have no name for it.
 const PURGE_DELAY: mi_option_t = 15;
 
@@ -32,9 +32,9 @@ pub fn share_one_arena() {
 }
 
 /// Shortens the delay of [`purge_if_due`] under a small limit, unless the environment sets it. A second of free memory
-/// is a quarter of 256 MiB.
+/// is a fifth of 256 MiB.
 pub fn fit_allocator_to(limit: u64) {
-    if limit < PLENTY {
+    if limit < SMALL_BELOW {
         // SAFETY: it stores one word, which mimalloc reads anew for each purge.
         unsafe { mi_option_set_default(PURGE_DELAY, 10) }
     }
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn only_a_small_limit_shortens_the_purge_delay() {
-        let delays = [PLENTY, PLENTY - 1].map(|limit| {
+        let delays = [SMALL_BELOW, SMALL_BELOW - 1].map(|limit| {
             fit_allocator_to(limit);
             // SAFETY: it only reads the option.
             unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) }

@@ -7,6 +7,7 @@
 //! | background | All other changes. A file always maps to the same thread, so its changes complete in order. |
 //! | readers | Segment reads (`reads.rs`). |
 //! | write-through | Synced segment writes, which acknowledgements wait for. |
+//! | deletion | Frees the space of large unlinked files (`deletion.rs`). All shards share it. |
 //!
 //! A read may overtake appends, because it needs none of their bytes. An unlink, rename or truncation never overtakes a
 //! read: the core knows files by name, and a replica that returns reuses the names. Write-through has its own threads
@@ -25,7 +26,7 @@ use seedlog_core::disk::{DiskOp, DiskRequest};
 
 use crate::completions::Completions;
 use crate::planted::planted;
-use crate::worker::{path_of, Device, Job, Worker};
+use crate::worker::{is_segment, path_of, Device, Job, Worker};
 
 /// The number of background threads. They keep segment files open.
 pub const BACKGROUND: usize = 2;
@@ -118,7 +119,7 @@ impl Executor {
                     ..
                 },
                 _,
-            ) if file.ends_with(".log") || file.ends_with(".seal") => {
+            ) if is_segment(file) => {
                 let begin = || {
                     self.shared
                         .spawn(format!("reads-{}-{nth}", self.shared.shard), 0)

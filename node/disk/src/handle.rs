@@ -200,7 +200,7 @@ impl Handle {
                 Err(IoFailure::Short(written)) => return Err(IoFailure::Short(done + written)),
                 written => written?,
             }
-            if next.is_awaited && !planted!(SlicesStayDirty) {
+            if next.is_written_back && !planted!(SlicesStayDirty) {
                 os::write_back(&self.file, at..at + next.bytes)?;
             }
             done += next.bytes;

@@ -1,4 +1,4 @@
-//! Paces segment appends, so that they do not delay acknowledgements.
+//! Paces segment appends and the deletion of large files, so that they do not delay acknowledgements.
 //!
 //! A flush covers the whole device, so a journal sync waits for every earlier write. One round of write-behind is 12 MB
 //! per shard, or a write to each of a thousand files, which would all precede the next sync. While journals are being
@@ -29,7 +29,7 @@ const SLICE: Duration = Duration::from_millis(2);
 /// The size of a slice while the journals are idle. It bounds what their next block finds ahead of it.
 const IDLE_SLICE_BYTES: u64 = 2 << 20;
 /// While the journals are idle, smaller appends are left to their sync, which writes them all at once.
-const AWAITED_FROM: u64 = 256 << 10;
+const IDLE_WRITE_BACK_FROM: u64 = 256 << 10;
 
 /// The next part of an append.
 #[derive(Debug, PartialEq)]
@@ -38,36 +38,36 @@ pub struct Slice {
     /// The time to wait before it. That is at most about one [`SLICE`] per writing thread.
     pub pause: Duration,
     /// Whether the device must have taken it before the thread goes on.
-    pub is_awaited: bool,
+    pub is_written_back: bool,
 }
 
 /// Shared by the disk threads of all shards.
 #[derive(Clone, Debug, Default)]
-pub struct Pacer(Arc<Mutex<Option<Load>>>);
+pub struct Pacer(Arc<Mutex<Option<JournalLoad>>>);
 
 #[derive(Debug)]
-struct Load {
+struct JournalLoad {
     last_block_at: Instant,
     /// The journals' write rate as of `last_block_at`.
     bytes_per_second: f64,
     next_slice_at: Instant,
 }
 
-impl Load {
+impl JournalLoad {
     fn is_idle(&self, now: Instant) -> bool {
         now >= self.last_block_at + IDLE_AFTER
     }
 }
 
 impl Pacer {
-    fn load(&self) -> MutexGuard<'_, Option<Load>> {
+    fn load(&self) -> MutexGuard<'_, Option<JournalLoad>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that a journal writes a block of this size.
     pub fn record_block(&self, bytes: usize, now: Instant) {
         let mut load = self.load();
-        let load = load.get_or_insert(Load {
+        let load = load.get_or_insert(JournalLoad {
             last_block_at: now,
             bytes_per_second: 0.0,
             next_slice_at: now,
@@ -95,7 +95,7 @@ impl Pacer {
             return Slice {
                 bytes: wanted.min(IDLE_SLICE_BYTES),
                 pause: Duration::ZERO,
-                is_awaited: wanted >= AWAITED_FROM,
+                is_written_back: wanted >= IDLE_WRITE_BACK_FROM,
             };
         };
         let rate = RATE_MIN.max(RATE_FACTOR * load.bytes_per_second);
@@ -106,7 +106,7 @@ impl Pacer {
         Slice {
             bytes,
             pause: begins_at - now,
-            is_awaited: true,
+            is_written_back: true,
         }
     }
 }
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
-    const PLENTY: u64 = 1 << 30;
+    const GIB: u64 = 1 << 30;
 
     /// The MB that three threads start to write in one second on an infinitely fast device, while the journals write
     /// `journals` MB/s.
@@ -136,7 +136,7 @@ mod tests {
         for _ in 0..1_000 {
             pacer.record_block(journals * 1_000, *now);
             for thread in threads.iter_mut().filter(|it| it.1 <= *now) {
-                let Slice { bytes, pause, .. } = pacer.next_slice(PLENTY, *now);
+                let Slice { bytes, pause, .. } = pacer.next_slice(GIB, *now);
                 assert!(
                     bytes.is_multiple_of(ALIGNED as u64) && pause < 13 * MS,
                     "{bytes} after {pause:?}"
@@ -169,9 +169,7 @@ mod tests {
             pacer.pause_after_freeing(100_000_000, now).as_millis()
         });
         assert_eq!(pauses, [100, 12]);
-        assert!(pacer
-            .pause_after_freeing(PLENTY, now + IDLE_AFTER)
-            .is_zero());
+        assert!(pacer.pause_after_freeing(GIB, now + IDLE_AFTER).is_zero());
     }
 
     #[test]
@@ -179,15 +177,15 @@ mod tests {
         let (pacer, mut now) = (Pacer::default(), Instant::now());
         let next = |wanted, now| {
             let it = pacer.next_slice(wanted, now);
-            (it.bytes, it.pause.as_nanos(), it.is_awaited)
+            (it.bytes, it.pause.as_nanos(), it.is_written_back)
         };
         for _ in 0..2 {
-            assert_eq!(next(PLENTY, now), (IDLE_SLICE_BYTES, 0, true));
+            assert_eq!(next(GIB, now), (IDLE_SLICE_BYTES, 0, true));
             assert_eq!(next(8_192, now), (8_192, 0, false));
             pacer.record_block(ALIGNED, now);
             now += 19 * MS;
             assert_eq!(next(8_192, now), (8_192, 0, true));
-            assert_eq!(next(PLENTY, now), (401_408, 40_960, true));
+            assert_eq!(next(GIB, now), (401_408, 40_960, true));
             now += MS;
         }
     }

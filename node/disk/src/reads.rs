@@ -21,32 +21,33 @@ use crate::planted::planted;
 /// Loaded pages may take the memory divided by this.
 const SHARE: u64 = 4;
 /// A read counts as at least this many bytes, which bounds the list of reads.
-const LOAD_MIN: u64 = 256 << 10;
+const RANGE_MIN: u64 = 256 << 10;
 
 /// Reads segments, and lists what that has loaded from the device. The threads of all shards share the list.
 #[derive(Clone, Debug)]
 pub struct Reader {
     bytes_max: u64,
-    loads: Arc<Mutex<Loads>>,
+    cached: Arc<Mutex<CachedRanges>>,
 }
 
 #[derive(Debug, Default)]
-struct Loads {
+struct CachedRanges {
     /// The oldest comes first.
-    list: VecDeque<Load>,
+    list: VecDeque<CachedRange>,
     bytes: u64,
 }
 
 #[derive(Debug)]
-struct Load {
+struct CachedRange {
     path: PathBuf,
     range: Range<u64>,
     bytes: u64,
 }
 
 impl Default for Reader {
+    /// For tools, which read each file once.
     fn default() -> Reader {
-        Reader::within(memory::limit())
+        Reader::within(1 << 30)
     }
 }
 
@@ -55,7 +56,7 @@ impl Reader {
     pub fn within(memory: u64) -> Reader {
         Reader {
             bytes_max: memory / SHARE,
-            loads: Arc::default(),
+            cached: Arc::default(),
         }
     }
 
@@ -72,10 +73,10 @@ impl Reader {
         if loaded > 0 && !planted!(ReplayKeepsPages) {
             // The kernel's read-ahead may begin as far beyond the read as it is long.
             let range = offset..offset + len + 2 * loaded;
-            for it in self.record(Load {
+            for it in self.record(CachedRange {
                 path,
                 range,
-                bytes: loaded.max(LOAD_MIN),
+                bytes: loaded.max(RANGE_MIN),
             }) {
                 // The file may be gone, and its pages with it.
                 let _ = drop_cached(&it.path, it.range);
@@ -84,14 +85,14 @@ impl Reader {
         Ok(read.into())
     }
 
-    /// Lists a load, and returns those that no longer fit.
-    fn record(&self, load: Load) -> Vec<Load> {
-        let mut loads = self.loads.lock().unwrap_or_else(PoisonError::into_inner);
-        loads.bytes += load.bytes;
-        loads.list.push_back(load);
+    /// Lists a range, and returns those that no longer fit.
+    fn record(&self, range: CachedRange) -> Vec<CachedRange> {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.bytes += range.bytes;
+        cached.list.push_back(range);
         let oldest = || {
-            let it = (loads.bytes > self.bytes_max).then(|| loads.list.pop_front())??;
-            loads.bytes -= it.bytes;
+            let it = (cached.bytes > self.bytes_max).then(|| cached.list.pop_front())??;
+            cached.bytes -= it.bytes;
             Some(it)
         };
         Vec::from_iter(std::iter::from_fn(oldest))
@@ -146,28 +147,28 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_loads_make_space_for_a_new_one() {
+    fn the_oldest_ranges_make_space_for_a_new_one() {
         let reader = Reader::within(SHARE * 3 * MIB);
         let dropped = [(0, 1), (1, 1), (2, 1), (3, 2), (4, 4)].map(|(nth, mib)| {
-            let load = Load {
+            let range = CachedRange {
                 path: PathBuf::new(),
                 range: nth..nth + 1,
                 bytes: mib * MIB,
             };
-            Vec::from_iter(reader.record(load).iter().map(|it| it.range.start))
+            Vec::from_iter(reader.record(range).iter().map(|it| it.range.start))
         });
         assert_eq!(dropped, [vec![], vec![], vec![], vec![0, 1], vec![2, 3, 4]]);
     }
 
     #[test]
-    fn a_read_succeeds_if_the_file_of_an_older_load_is_gone() {
+    fn a_read_succeeds_if_the_file_of_an_older_range_is_gone() {
         let mut segment = Segment::new("after-gone");
         segment.append(&[MIB]);
         segment.forget();
         let reader = Reader::within(SHARE * MIB);
         let path = segment.path.with_extension("gone");
         assert!(reader
-            .record(Load {
+            .record(CachedRange {
                 path,
                 range: 0..MIB,
                 bytes: MIB

@@ -2,7 +2,7 @@
 
 use seedlog_core::limits::Limits;
 
-use crate::memory::PLENTY;
+use crate::memory::SMALL_BELOW;
 
 /// The memory that no pool counts: the program, its threads, its sockets, and pages on their way to the disk.
 const OVERHEAD: u64 = 128 << 20;
@@ -11,8 +11,8 @@ const SHRINKS_BY_MAX: u64 = 16;
 
 /// The size within `memory` bytes of a pool that has `full` by default.
 fn size_within(memory: u64, full: u64) -> u64 {
-    let usable = memory.clamp(OVERHEAD, PLENTY) - OVERHEAD;
-    (full * usable / (PLENTY - OVERHEAD)).max(full / SHRINKS_BY_MAX)
+    let usable = memory.clamp(OVERHEAD, SMALL_BELOW) - OVERHEAD;
+    (full * usable / (SMALL_BELOW - OVERHEAD)).max(full / SHRINKS_BY_MAX)
 }
 
 /// Shrinks the bounds at which clients wait or a cache forgets. Those on groups, transactions and producers stay,

@@ -76,7 +76,7 @@ pub struct BrokerSettings {
     default_partitions: u32,
     fetch_max_bytes: Option<usize>,
     journal_memory_bytes: Option<u64>,
-    memory_limit: Option<u64>,
+    memory_limit: u64,
     limits: Limits,
     settings: Settings,
     /// `ssl.principal.mapping.rules`.
@@ -130,7 +130,7 @@ impl BrokerSettings {
             default_partitions: 1,
             fetch_max_bytes: None,
             journal_memory_bytes: None,
-            memory_limit: None,
+            memory_limit: memory::limit(),
             limits: Limits::DEFAULT,
             settings: Settings::DEFAULT,
             principal_rules: PrincipalRules::default(),
@@ -159,8 +159,8 @@ impl BrokerSettings {
             IDLE if value.trim() == "-1" => self.limits.idle_ms = u64::MAX,
             IDLE => self.limits.idle_ms = within(1..=i64::MAX as u64)?,
             JOURNAL_MEMORY => self.journal_memory_bytes = Some(within(1 << 20..=1 << 40)?),
-            MEMORY_LIMIT if value.trim() == "-1" => self.memory_limit = None,
-            MEMORY_LIMIT => self.memory_limit = Some(within(64 << 20..=i64::MAX as u64)?),
+            MEMORY_LIMIT if value.trim() == "-1" => self.memory_limit = memory::limit(),
+            MEMORY_LIMIT => self.memory_limit = within(64 << 20..=i64::MAX as u64)?,
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
             PRINCIPAL_RULES => {
                 self.principal_rules =
@@ -204,12 +204,12 @@ impl BrokerSettings {
 
     /// The bytes of memory that the broker plans with.
     pub fn memory_limit(&self) -> u64 {
-        self.memory_limit.unwrap_or_else(memory::limit)
+        self.memory_limit
     }
 
     /// The bounds of each shard, in a broker with so many.
     pub fn shard_limits(&self, shards: u16) -> Limits {
-        let sized = pools::within(self.memory_limit(), self.limits);
+        let sized = pools::within(self.memory_limit, self.limits);
         let by_shards = (FETCH_MAX_PER_SHARD * usize::from(shards))
             .clamp(FETCH_MAX_DEFAULT, 2 * FETCH_MAX_DEFAULT);
         // One response must leave most of a small pool to the others.

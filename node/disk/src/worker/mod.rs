@@ -55,6 +55,11 @@ pub fn path_of(request: &DiskRequest) -> &str {
     }
 }
 
+/// Whether this file is a segment or its batch index.
+pub fn is_segment(name: &str) -> bool {
+    name.ends_with(".log") || name.ends_with(".seal")
+}
+
 fn operation_name(request: &DiskRequest) -> &'static str {
     match request {
         DiskRequest::List { .. } => "list",
@@ -318,7 +323,8 @@ impl Worker {
             return Ok(bytes);
         }
         let (file, size) = open_to_read(&self.root.join(name), OFlags::NONBLOCK)?;
-        // Clean pages are dropped, so that the bytes come from the device.
+        // Clean pages are dropped, so that the bytes come from the device. Linux keeps a large page that the range
+        // covers only in part.
         os::drop_cached(&file, 0..size.next_multiple_of(HUGE_PAGE as u64))?;
         let wanted = len.min(size.saturating_sub(offset)) as usize;
         check_memory(name, size, wanted)?;
@@ -332,10 +338,10 @@ impl Worker {
             open_to_read(&self.root.join(name), os::O_DIRECT? | OFlags::NONBLOCK).ok()?;
         let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
         check_memory(name, size, wanted).ok()?;
-        // Dropping a mapping frees it at once. The allocator would keep the memory of all journals for a second, just
-        // when recovery builds its logs.
         let before = (offset % ALIGNED as u64) as usize;
         let (start, end) = (offset - before as u64, before + wanted);
+        // Dropping a mapping frees it at once. The allocator would keep the memory of all journals for a second, just
+        // when recovery builds its logs.
         let mut buffer = MmapMut::map_anon(end.next_multiple_of(ALIGNED)).ok()?;
         let mut taken = 0;
         while taken < end {
@@ -361,17 +367,15 @@ impl Worker {
             return Err(io::Error::other(text).into());
         }
         // Acknowledgements wait for write-through as they do for journal blocks, so both count as journal load.
-        let is_through = sync && name.ends_with(".log");
-        if is_through || name.ends_with(".ring") {
+        if (sync && is_segment(name)) || name.ends_with(".ring") {
             self.device.pacer.record_block(size, Instant::now());
         }
         let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
         let handle = open(&mut self.open, &self.root, name, true)?;
-        let is_segment = name.ends_with(".log") || name.ends_with(".seal");
-        if is_segment {
+        if is_segment(name) {
             check_continues(handle.file(), offset)?;
         }
-        if is_segment && !sync {
+        if is_segment(name) && !sync {
             handle.append(offset, pieces, &self.device.pacer)?;
         } else if whole && sync && name.ends_with(".ring") {
             let zeroes = self
