@@ -16,9 +16,11 @@ use crate::huge_pages::ALIGNED;
 
 /// The bytes per second that segment appends may always use, for all shards and compaction together.
 const RATE_MIN: f64 = 200e6;
-/// The same for freeing the space of deleted files.
+/// The writes per second that they may always use. A small cloud volume allows 3,000, and the journals need their part.
+const IOPS_MIN: f64 = 1_000.0;
+/// The bytes per second that may always be freed from deleted files.
 const FREEING_RATE_MIN: f64 = 1e9;
-/// Both may use this multiple of the journals' rate, if that is more.
+/// Appends and deletion may use this multiple of the journals' rate, if that is more.
 const RATE_FACTOR: f64 = 8.0;
 /// The journals' rate is a moving average over about this time.
 const AVERAGED_OVER: Duration = Duration::from_millis(100);
@@ -98,9 +100,10 @@ impl Pacer {
                 is_written_back: wanted >= IDLE_WRITE_BACK_FROM,
             };
         };
-        let rate = RATE_MIN.max(RATE_FACTOR * load.bytes_per_second);
-        let capacity = (rate * SLICE.as_secs_f64()) as u64;
+        let by_journals = RATE_FACTOR * load.bytes_per_second;
+        let capacity = (RATE_MIN.max(by_journals) * SLICE.as_secs_f64()) as u64;
         let bytes = wanted.min(capacity.next_multiple_of(ALIGNED as u64));
+        let rate = RATE_MIN.min(IOPS_MIN * bytes as f64).max(by_journals);
         let begins_at = load.next_slice_at.max(now);
         load.next_slice_at = begins_at + Duration::from_secs_f64(bytes as f64 / rate);
         Slice {
@@ -162,6 +165,17 @@ mod tests {
     }
 
     #[test]
+    fn small_appends_are_paced_by_their_number_and_still_outrun_the_journals() {
+        let (pacer, mut now) = (Pacer::default(), Instant::now());
+        let pauses = [1, 10].map(|journals| {
+            written_beside(&pacer, &mut now, journals);
+            let [first, second] = [(); 2].map(|()| pacer.next_slice(40_000, now).pause);
+            (second - first).as_micros() / 10
+        });
+        assert_eq!(pauses, [100, 50]);
+    }
+
+    #[test]
     fn freeing_pauses_only_beside_the_journals_and_outruns_them() {
         let (pacer, mut now) = (Pacer::default(), Instant::now());
         let pauses = [10, 1_000].map(|journals| {
@@ -185,7 +199,7 @@ mod tests {
             pacer.record_block(ALIGNED, now);
             now += 19 * MS;
             assert_eq!(next(8_192, now), (8_192, 0, true));
-            assert_eq!(next(GIB, now), (401_408, 40_960, true));
+            assert_eq!(next(GIB, now), (401_408, 1_000_000, true));
             now += MS;
         }
     }
