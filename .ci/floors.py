@@ -14,7 +14,7 @@ FLOORS = {
     "cli": 48,
     "client": 17,
     "core": 620,
-    "disk": 47,
+    "disk": 48,
     "format2": 8,
     "handle": 5,
     "http": 10,

@@ -1,13 +1,14 @@
-"""Runs 50 producers and 50 consumers against a broker in a control group with a memory limit.
+"""Runs a broker in a control group with a memory limit: as a follower that catches up, and alone with 100 clients.
 
 Broker and clients have their default settings. All producers send a burst at the same moment, together twice the limit.
 Every other consumer pauses between its reads, so that its records come from the disk. The run fails if the broker ends,
-or if a consumer misses a record. It needs root, and about 16 GB under target/.
+or if a consumer misses a record. It needs root, and about 21 GB under target/.
 """
 
 import argparse
 import contextlib
 import os
+import signal
 import tempfile
 import time
 from collections.abc import Iterator
@@ -17,7 +18,8 @@ from pathlib import Path
 from checkout import TARGET
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 from harness.broker import Broker, dev
-from harness.process import resident_bytes
+from harness.cluster import Cluster
+from harness.process import resident_bytes, wait_until
 
 CLIENTS, PARTITIONS = 50, 4
 LIMIT = 256 << 20
@@ -68,28 +70,51 @@ def consume(broker: Broker, topic: str, bursts: int, pauses: bool) -> None:
     consumer.close()
 
 
+def peak_mib(broker: Broker) -> int:
+    return resident_bytes(broker.process.pid, "VmHWM") >> 20
+
+
+def catch_up(binary: Path, folder: Path, prefix: list[str]) -> None:
+    """Many partitions have tails that are too small for an ordinary round of write-behind."""
+    cluster = Cluster(binary, folder, is_bare=True)
+    follower = cluster.brokers[3]
+    follower.prefix = prefix
+    with cluster:
+        for topic, partitions, batch in ("many", 3_000, "16KiB"), ("few", 12, "512KiB"):
+            cluster.create(topic, partitions)
+            follower.stop(signal.SIGTERM)
+            cluster.seedlog("bench", "produce", topic, "--total=800MB", f"--batch-size={batch}")
+            follower.start()
+            wait_until("a full ISR", lambda it=topic: follower.is_ready() and cluster.has_settled(it), TIMEOUT_SECONDS)
+            print(f"A follower caught up on {partitions} partitions; its peak was {peak_mib(follower)} MiB")
+
+
+def serve_clients(broker: Broker, bursts: int) -> None:
+    with broker, ThreadPoolExecutor(2 * CLIENTS) as pool:
+        clients = []
+        for number in range(CLIENTS):
+            topic = f"topic-{number}"
+            broker.seedlog("topic", "create", topic, f"--partitions={PARTITIONS}")
+            clients.append(pool.submit(produce, broker, topic, bursts))
+            clients.append(pool.submit(consume, broker, topic, bursts, number % 2 == 1))
+        for client in clients:
+            broker.check()
+            client.result()
+        print(f"{CLIENTS * bursts * BURST_RECORDS} records were read; the broker's peak was {peak_mib(broker)} MiB")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("binary", type=Path, help="the seedlog binary")
     parser.add_argument("--seconds", type=int, default=300, help="how long the producers run (default: 300)")
     arguments = parser.parse_args()
-    bursts = arguments.seconds // BURST_SECONDS
     TARGET.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="memory-", dir=TARGET) as folder, control_group() as processes:
+        prefix = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(processes)]
+        catch_up(arguments.binary, Path(folder) / "cluster", prefix)
         broker = dev(arguments.binary, Path(folder))
-        broker.prefix = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(processes)]
-        with broker, ThreadPoolExecutor(2 * CLIENTS) as pool:
-            clients = []
-            for number in range(CLIENTS):
-                topic = f"topic-{number}"
-                broker.seedlog("topic", "create", topic, f"--partitions={PARTITIONS}")
-                clients.append(pool.submit(produce, broker, topic, bursts))
-                clients.append(pool.submit(consume, broker, topic, bursts, number % 2 == 1))
-            for client in clients:
-                broker.check()
-                client.result()
-            peak = resident_bytes(broker.process.pid, "VmHWM") >> 20
-            print(f"{CLIENTS * bursts * BURST_RECORDS} records were read; the broker's peak was {peak} MiB")
+        broker.prefix = prefix
+        serve_clients(broker, arguments.seconds // BURST_SECONDS)
 
 
 if __name__ == "__main__":

@@ -80,6 +80,11 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
+    /// Refuses produced batches that decompress to more than this.
+    pub fn limit_uncompressed(&mut self, bytes: u64) {
+        self.validator.limit_uncompressed(bytes)
+    }
+
     /// Queues the parts of a request. [`Requests::next_part`] yields them.
     pub fn begin(
         &mut self,

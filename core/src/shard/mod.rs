@@ -135,6 +135,15 @@ impl Shard {
         shard
     }
 
+    /// Sets two further bounds, for a broker whose `bytes` of memory cannot hold what [`Config::limits`] leaves open.
+    /// The tails of all shards get a quarter: the smallest count too, and followers wait for it. A produced batch may
+    /// decompress to a sixteenth.
+    pub fn fit_to_memory(&mut self, bytes: u64) {
+        let shards = u64::from(self.config.shards.max(1));
+        self.storage.limit_all_tails(bytes / 4 / shards);
+        self.requests.limit_uncompressed(bytes / 16);
+    }
+
     /// The config that the shard was booted with.
     pub fn config(&self) -> &Config {
         &self.config

@@ -291,6 +291,26 @@ fn tails_are_written_behind_at_half_of_their_memory_unless_they_are_small() {
 }
 
 #[test]
+fn a_limit_on_all_tails_has_small_ones_written_behind_and_makes_producers_wait() {
+    const LIMIT: u64 = 60_000;
+    let mut world = with_little_memory(300);
+    world.shards[0].fit_to_memory(4 * LIMIT);
+    let most = most_held(&mut world, 300, 600);
+    assert!((LIMIT / 4..LIMIT).contains(&most), "{most}");
+
+    world.stall_writes("topics/");
+    let waiting = (0..300).find_map(|nth| {
+        let call = world.queue(0, produce("a", nth, -1, batch(600)), 100);
+        world.run();
+        world.take_response(call).is_none().then_some(call)
+    });
+    let held = tail_bytes(&world);
+    assert!((LIMIT..LIMIT + 2_000).contains(&held), "{held}");
+    world.resume_disk();
+    assert!(world.take_response(waiting.expect("one")).is_some());
+}
+
+#[test]
 fn a_topic_that_opts_out_of_syncing_is_synced_for_its_memory() {
     let mut world = World::within(
         1,

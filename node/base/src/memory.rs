@@ -12,7 +12,9 @@ use std::time::Duration;
 use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
 
 /// A broker with less memory shrinks its pools, and returns free memory sooner.
-pub(crate) const SMALL_BELOW: u64 = 1 << 30;
+pub const SMALL_BELOW: u64 = 1 << 30;
+/// The smallest limit under which a broker is tested.
+pub const ADVISED_MIN: u64 = 256 << 20;
 /// `mi_option_purge_delay`, in milliseconds. The bindings have no name for it.
 const PURGE_DELAY: mi_option_t = 15;
 

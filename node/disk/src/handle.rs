@@ -21,7 +21,7 @@ use rustix::io::Errno;
 use seedlog_base::os;
 
 use crate::huge_pages::{HugePages, ALIGNED, HUGE_PAGE};
-use crate::pacing::Pacer;
+use crate::pacing::{Pacer, WriteBack};
 use crate::planted::planted;
 
 /// The maximum number of slices in one system call (IOV_MAX).
@@ -200,8 +200,9 @@ impl Handle {
                 Err(IoFailure::Short(written)) => return Err(IoFailure::Short(done + written)),
                 written => written?,
             }
-            if next.is_written_back && !planted!(SlicesStayDirty) {
-                os::write_back(&self.file, at..at + next.bytes)?;
+            if next.write_back != WriteBack::AtSync && !planted!(SlicesStayDirty) {
+                let waits = next.write_back == WriteBack::Sync;
+                os::write_back(&self.file, at..at + next.bytes, waits)?;
             }
             done += next.bytes;
         }
@@ -391,7 +392,7 @@ mod tests {
     fn a_paced_append_leaves_no_page_to_its_sync() {
         let mut segment = Segment::new("clean");
         segment.pacer = Pacer::never_idle();
-        segment.append(&[100]);
+        segment.append(&[300_000]);
         segment.drop_clean();
         assert_eq!(segment.is_cached(0), !cache_can_be_seen("paced"));
     }

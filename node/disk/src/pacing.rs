@@ -2,10 +2,10 @@
 //!
 //! A flush covers the whole device, so a journal sync waits for every earlier write. One round of write-behind is 12 MB
 //! per shard, or a write to each of a thousand files, which would all precede the next sync. While journals are being
-//! written, appends therefore go out in small slices. A thread waits for each, so a slow device has a short queue too.
+//! written, appends therefore go out in small slices. Threads wait for them, so a slow device has a short queue too.
 //!
 //! Segments may be written several times as fast as the journals, and at full speed once the journals are idle. So
-//! write-behind catches up with any load, and pacing ends if all producers are waiting for it.
+//! pacing ends if all producers are waiting for write-behind.
 //!
 //! Nothing is paced on a device so slow that journal blocks are more than [`IDLE_AFTER`] apart.
 
@@ -30,8 +30,11 @@ const IDLE_AFTER: Duration = Duration::from_millis(20);
 const SLICE: Duration = Duration::from_millis(2);
 /// The size of a slice while the journals are idle. It bounds what their next block finds ahead of it.
 const IDLE_SLICE_BYTES: u64 = 2 << 20;
-/// While the journals are idle, smaller appends are left to their sync, which writes them all at once.
-const IDLE_WRITE_BACK_FROM: u64 = 256 << 10;
+/// A thread waits for the device once so many bytes have gone to it. While the journals are idle, smaller appends are
+/// left to their sync, which writes them all at once.
+const IN_FLIGHT_BYTES: u64 = 256 << 10;
+/// The same in writes. With a wait for each, a device's latency would bound how many partitions are written in a second.
+const IN_FLIGHT_WRITES: u64 = 8;
 
 /// The next part of an append.
 #[derive(Debug, PartialEq)]
@@ -39,8 +42,17 @@ pub struct Slice {
     pub bytes: u64,
     /// The time to wait before it. That is at most about one [`SLICE`] per writing thread.
     pub pause: Duration,
-    /// Whether the device must have taken it before the thread goes on.
-    pub is_written_back: bool,
+    pub write_back: WriteBack,
+}
+
+/// When a slice goes to the device.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum WriteBack {
+    AtSync,
+    /// At once, while the thread goes on.
+    Async,
+    /// At once, and the thread waits for it.
+    Sync,
 }
 
 /// Shared by the disk threads of all shards.
@@ -53,6 +65,8 @@ struct JournalLoad {
     /// The journals' write rate as of `last_block_at`.
     bytes_per_second: f64,
     next_slice_at: Instant,
+    /// The bytes since a thread last waited for the device. A write counts as at least its share.
+    in_flight: u64,
 }
 
 impl JournalLoad {
@@ -73,6 +87,7 @@ impl Pacer {
             last_block_at: now,
             bytes_per_second: 0.0,
             next_slice_at: now,
+            in_flight: 0,
         });
         let age = now.saturating_duration_since(load.last_block_at);
         let before = load.bytes_per_second * AVERAGED_OVER.as_secs_f64();
@@ -97,7 +112,11 @@ impl Pacer {
             return Slice {
                 bytes: wanted.min(IDLE_SLICE_BYTES),
                 pause: Duration::ZERO,
-                is_written_back: wanted >= IDLE_WRITE_BACK_FROM,
+                write_back: if wanted < IN_FLIGHT_BYTES {
+                    WriteBack::AtSync
+                } else {
+                    WriteBack::Sync
+                },
             };
         };
         let by_journals = RATE_FACTOR * load.bytes_per_second;
@@ -106,10 +125,17 @@ impl Pacer {
         let rate = RATE_MIN.min(IOPS_MIN * bytes as f64).max(by_journals);
         let begins_at = load.next_slice_at.max(now);
         load.next_slice_at = begins_at + Duration::from_secs_f64(bytes as f64 / rate);
+        load.in_flight += bytes.max(IN_FLIGHT_BYTES / IN_FLIGHT_WRITES);
+        let write_back = if load.in_flight < IN_FLIGHT_BYTES {
+            WriteBack::Async
+        } else {
+            load.in_flight = 0;
+            WriteBack::Sync
+        };
         Slice {
             bytes,
             pause: begins_at - now,
-            is_written_back: true,
+            write_back,
         }
     }
 }
@@ -176,6 +202,13 @@ mod tests {
     }
 
     #[test]
+    fn a_thread_waits_for_every_eighth_small_append() {
+        let pacer = Pacer::never_idle();
+        let waits = |_: &u64| pacer.next_slice(48, Instant::now()).write_back == WriteBack::Sync;
+        assert_eq!(Vec::from_iter((1..20).filter(waits)), [8, 16]);
+    }
+
+    #[test]
     fn freeing_pauses_only_beside_the_journals_and_outruns_them() {
         let (pacer, mut now) = (Pacer::default(), Instant::now());
         let pauses = [10, 1_000].map(|journals| {
@@ -191,15 +224,15 @@ mod tests {
         let (pacer, mut now) = (Pacer::default(), Instant::now());
         let next = |wanted, now| {
             let it = pacer.next_slice(wanted, now);
-            (it.bytes, it.pause.as_nanos(), it.is_written_back)
+            (it.bytes, it.pause.as_nanos(), it.write_back)
         };
         for _ in 0..2 {
-            assert_eq!(next(GIB, now), (IDLE_SLICE_BYTES, 0, true));
-            assert_eq!(next(8_192, now), (8_192, 0, false));
+            assert_eq!(next(GIB, now), (IDLE_SLICE_BYTES, 0, WriteBack::Sync));
+            assert_eq!(next(8_192, now), (8_192, 0, WriteBack::AtSync));
             pacer.record_block(ALIGNED, now);
             now += 19 * MS;
-            assert_eq!(next(8_192, now), (8_192, 0, true));
-            assert_eq!(next(GIB, now), (401_408, 1_000_000, true));
+            assert_eq!(next(8_192, now), (8_192, 0, WriteBack::Async));
+            assert_eq!(next(GIB, now), (401_408, 1_000_000, WriteBack::Sync));
             now += MS;
         }
     }

@@ -47,7 +47,7 @@ bugs! {
         "A paced append leaves its pages to the sync.";
     WriteStaleBuffer, blocks_leave_exactly_their_bytes,
         "A direct write includes the stale rest of its buffer.";
-    ReadFromBlockStart, a_read_from_the_device_begins_anywhere_and_drops_no_page,
+    ReadFromBlockStart, a_read_from_the_device_begins_anywhere_and_drops_its_pages,
         "A direct read returns bytes from the start of its first block.";
     ReplayKeepsPages, a_replay_keeps_only_its_newest_pages,
         "A replay of old data fills the page cache.";

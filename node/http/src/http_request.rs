@@ -52,10 +52,10 @@ pub struct Limits {
     streams: Arc<Semaphore>,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
+impl Limits {
+    pub fn within(memory_limit: u64) -> Limits {
         Limits {
-            pool: Pool::default(),
+            pool: Pool::within(memory_limit),
             large_changes: UserLocks::default(),
             fetches: Semaphore::new(FETCHES_MAX),
             encoders: Arc::new(Semaphore::new(workers::threads())),
@@ -64,9 +64,7 @@ impl Default for Limits {
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
     }
-}
 
-impl Limits {
     /// Counts the page of a search.
     pub async fn begin_search(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         let permit = timeout(SEARCH_WAIT, self.searches.clone().acquire_owned()).await;

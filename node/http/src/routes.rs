@@ -128,14 +128,19 @@ fn partition_index(path: PartitionPath) -> Result<i32, ApiError> {
 
 impl Router {
     /// It must be created on the thread that serves it. `seed` must be random.
-    pub fn new(listeners: Vec<Listener>, handle: Arc<Handle>, seed: [u8; 40]) -> Router {
+    pub fn new(
+        listeners: Vec<Listener>,
+        handle: Arc<Handle>,
+        memory_limit: u64,
+        seed: [u8; 40],
+    ) -> Router {
         let first_token = seed[..8]
             .iter()
             .fold(0, |all, byte| all << 8 | u64::from(*byte));
         let brokers = Rc::new(Brokers::new(handle, first_token));
         Router {
             listeners,
-            limits: Rc::default(),
+            limits: Rc::new(Limits::within(memory_limit)),
             logins: Rc::new(Logins::new(brokers.clone(), &seed[8..])),
             producer: Producer::start(brokers.clone()),
             consumers: Consumers::default(),

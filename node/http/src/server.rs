@@ -42,7 +42,11 @@ const BUFFER_BYTES: usize = 16 << 10;
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Starts the thread, which runs until the process ends. It takes connections as [`Event::Accepted`].
-pub fn start(listeners: Vec<Listener>, handle: Arc<Handle>) -> io::Result<UnboundedSender<Event>> {
+pub fn start(
+    listeners: Vec<Listener>,
+    handle: Arc<Handle>,
+    memory_limit: u64,
+) -> io::Result<UnboundedSender<Event>> {
     let (sender, connections) = unbounded_channel();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -52,8 +56,8 @@ pub fn start(listeners: Vec<Listener>, handle: Arc<Handle>) -> io::Result<Unboun
     let mut seed = [0; 40];
     random::fill(&mut seed).map_err(io::Error::other)?;
     let run = move || {
-        let serve =
-            async { accept(Rc::new(Router::new(listeners, handle, seed)), connections).await };
+        let router = || Rc::new(Router::new(listeners, handle, memory_limit, seed));
+        let serve = async { accept(router(), connections).await };
         LocalSet::new().block_on(&runtime, serve)
     };
     std::thread::Builder::new().name("http".into()).spawn(run)?;

@@ -160,7 +160,8 @@ fn start_http(
     options: &Options,
     handle: &Arc<Handle>,
 ) -> Result<Option<UnboundedSender<Event>>, ServerError> {
-    let start = || seedlog_http::server::start(options.listeners.clone(), handle.clone());
+    let (listeners, memory) = (options.listeners.clone(), options.settings.memory_limit());
+    let start = || seedlog_http::server::start(listeners, handle.clone(), memory);
     let connections = options.has_http().then(start).transpose();
     connections.map_err(ServerError::cannot("start the HTTP API"))
 }
@@ -301,6 +302,7 @@ impl Shards {
                 started,
                 handle: handle.clone(),
                 journal_admission: journal_admission.clone(),
+                memory_limit,
             };
             start_shard(config, listeners.to_vec(), context)?;
         }

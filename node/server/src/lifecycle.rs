@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use seedlog_base::logging::line::Line;
 use seedlog_base::logging::quorum::WARN_INTERVAL;
 use seedlog_base::logging::rate_limit::LogOnce;
+use seedlog_base::memory;
 use seedlog_client::routing::join_host_port;
 use seedlog_core::config::ClientListener;
 use seedlog_disk::data_dir::DataDir;
@@ -38,6 +39,49 @@ fn with_memory(line: Line, options: &Options, shards: u16) -> Line {
             shards * (it.fetch_bytes + it.reply_bytes),
         )
         .with("journal_memory_bytes", shards * it.tail_bytes)
+        .with("request_max_bytes", it.request_max_bytes as u64)
+        .with("fetch_max_bytes", it.fetch_max_bytes as u64)
+}
+
+/// Says why the system may kill the broker. A killed broker cannot say so.
+fn memory_risk(planned: u64, real: u64, largest_journal: u64) -> Option<String> {
+    let mib = real >> 20;
+    if largest_journal > real / 2 {
+        let journal = largest_journal >> 20;
+        Some(format!(
+            "a start reads a journal of {journal} MiB whole, and the broker has only {mib} MiB"
+        ))
+    } else if planned > real {
+        Some(format!(
+            "memory.limit.bytes exceeds the {mib} MiB that the broker has"
+        ))
+    } else {
+        (real < memory::ADVISED_MIN).then(|| {
+            format!(
+                "the broker has {mib} MiB, and needs {}",
+                memory::ADVISED_MIN >> 20
+            )
+        })
+    }
+}
+
+fn warn_of_memory(options: &Options, data_dir: &DataDir) {
+    let journals = std::fs::read_dir(data_dir.path.join("journal"))
+        .into_iter()
+        .flatten();
+    let largest = journals
+        .filter_map(|it| Some(it.ok()?.metadata().ok()?.len()))
+        .max();
+    if let Some(why) = memory_risk(
+        options.settings.memory_limit(),
+        memory::limit(),
+        largest.unwrap_or(0),
+    ) {
+        let text = format!("{why}, so the system may kill it");
+        Line::event(Level::WARN, "memory_short", text)
+            .of(options.label())
+            .log();
+    }
 }
 
 impl<'a> Run<'a> {
@@ -92,6 +136,7 @@ impl<'a> Run<'a> {
         )
         .with("last_run", last_run);
         with_memory(line, options, shards).of(options.label()).log();
+        warn_of_memory(options, data_dir);
         exposure::warn_of_flags(options);
         let began = Instant::now();
         Run {
@@ -167,5 +212,20 @@ impl<'a> Run<'a> {
         .with("seconds", seconds)
         .of(self.options.label())
         .log();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_shortage_of_memory_is_named() {
+        let risk = |sizes: [u64; 3]| {
+            let [planned, real, journal] = sizes.map(|it| it << 20);
+            super::memory_risk(planned, real, journal).unwrap_or_default()
+        };
+        assert_eq!(risk([256, 256, 128]), "");
+        assert!(risk([256, 256, 256]).contains("a journal of 256 MiB"));
+        assert!(risk([512, 256, 4]).contains("memory.limit.bytes exceeds"));
+        assert!(risk([128, 128, 4]).contains("needs 256"));
     }
 }

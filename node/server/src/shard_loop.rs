@@ -85,6 +85,7 @@ pub struct ShardContext {
     pub handle: Arc<Handle>,
     /// Admits the shard to read its journal.
     pub journal_admission: JournalAdmission,
+    pub memory_limit: u64,
 }
 
 /// A client connection and its tasks.
@@ -151,13 +152,12 @@ pub async fn run(
     }
     let mut out = Effects::default();
     let mut recovering = context.journal_admission.admit(&config).await;
-    let shard = Shard::boot_with_listeners(
-        config.clone(),
-        listeners.clone(),
-        seed,
-        now(started),
-        &mut out,
-    );
+    let time = now(started);
+    let mut shard =
+        Shard::boot_with_listeners(config.clone(), listeners.clone(), seed, time, &mut out);
+    if context.memory_limit < seedlog_base::memory::SMALL_BELOW && !config.is_quorum() {
+        shard.fit_to_memory(context.memory_limit);
+    }
     let mut this = ShardLoop {
         me,
         proxy: Proxy::new(&config, context.handle.clone(), context.peers.clone()),

@@ -133,6 +133,8 @@ impl Lane {
 /// The queues of a shard's partitions, and their validation jobs.
 #[derive(Clone, Debug, Default)]
 pub struct Validator {
+    /// A lower bound than [`PLAIN_BATCH_MAX`].
+    plain_max: Option<u64>,
     queues: BTreeMap<PartitionId, Queue>,
     /// Light and heavy.
     lanes: [Lane; 2],
@@ -143,6 +145,10 @@ pub struct Validator {
 }
 
 impl Validator {
+    pub fn limit_uncompressed(&mut self, bytes: u64) {
+        self.plain_max = Some(bytes.min(PLAIN_BATCH_MAX));
+    }
+
     /// Whether the partition has queued batches.
     pub fn holds(&self, id: PartitionId) -> bool {
         self.queues.contains_key(&id)
@@ -211,7 +217,8 @@ impl Validator {
             bounds,
             recompressed,
         } = queued.to_check?;
-        let plain_max = weight.plain_max(header.size, limits.light_growth, PLAIN_BATCH_MAX);
+        let most = self.plain_max.unwrap_or(PLAIN_BATCH_MAX);
+        let plain_max = weight.plain_max(header.size, limits.light_growth, most);
         let batch = queued.batch.records.clone();
         let request = match recompressed {
             Some(compression) => WorkRequest::Recompress {
@@ -250,7 +257,9 @@ impl Validator {
                 queued.to_check = None;
                 queued.batch.admitted = Some(judged);
             }
-            None if plain_max == PLAIN_BATCH_MAX => queued.refuse(too_large()),
+            None if plain_max >= self.plain_max.unwrap_or(PLAIN_BATCH_MAX) => {
+                queued.refuse(too_large())
+            }
             None if queued.is_shed => queued.refuse(shed_error()),
             None => {
                 let request = queued.batch.at.request;
@@ -442,6 +451,18 @@ mod tests {
         let queue: Vec<u32> = begun.iter().map(|(_, index, _)| *index).collect();
         assert_eq!(queue, [0, 1, 0, 1, 0, 1, 0, 0]);
         assert!(start(&mut validator, &mut next).is_empty(), "eight at once");
+    }
+
+    #[test]
+    fn a_batch_beyond_a_lowered_bound_is_refused_at_once() {
+        let mut validator = Validator::default();
+        validator.limit_uncompressed(100);
+        push(&mut validator, 0);
+        let (work, ..) = start(&mut validator, &mut 0)[0];
+        assert_eq!(validator.jobs[&work].3, 100);
+        validator.checked(work, |_, _, _| None);
+        let batch = validator.pop(partition(0)).expect("judged");
+        assert_eq!(batch.admitted, Some(Err(too_large())));
     }
 
     #[test]

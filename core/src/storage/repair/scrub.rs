@@ -131,7 +131,10 @@ impl Storage {
         }
     }
 
-    fn scrub_disk(&mut self, turn: &mut Turn, id: PartitionId, request: DiskRequest) {
+    fn scrub_disk(&mut self, turn: &mut Turn, id: PartitionId, mut request: DiskRequest) {
+        if let DiskRequest::Read { past_cache, .. } = &mut request {
+            *past_cache = true;
+        }
         self.scrubber.waits = true;
         self.ops.submit(turn, request, DiskTask::Scrub(id));
     }
@@ -144,14 +147,11 @@ impl Storage {
             .verifier
             .next_read(log)
             .filter(|_| check.verifier.offset() < check.to);
-        let Some(mut request) = check.read.as_ref().map(|it| it.request()) else {
+        let Some(request) = check.read.as_ref().map(|it| it.request()) else {
             self.scrubber.checked(log, check, false);
             // A ledger may wait for the end of a suspicion.
             return self.change_replica(id, |_| false);
         };
-        if let DiskRequest::Read { past_cache, .. } = &mut request {
-            *past_cache = true;
-        }
         self.scrub_disk(turn, id, request);
         self.scrubber.task = Some((id, Task::Check(check)));
     }

@@ -16,7 +16,7 @@ use crate::turn::Turn;
 
 /// Why a response was not applied completely.
 pub enum Stall {
-    /// The journal has no space. The rest is applied when it has.
+    /// The journal or the memory has no space. The rest is applied when it has.
     NoSpace,
     /// The follower fetches again after a pause.
     Later,
@@ -124,6 +124,9 @@ impl FetchedBatches {
     fn append(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stall> {
         let id = self.response.position.id;
         while let Some((base, batch)) = self.batches.front() {
+            if storage.write_behind.is_out_of_memory() {
+                return Err(Stall::NoSpace);
+            }
             if !storage.has_space_to_follow(turn, id, batch) {
                 let fits = batch.len() as u64 <= turn.config.replicated_batch_bytes_max();
                 return Err(if fits {

@@ -48,6 +48,10 @@ pub struct WriteBehind {
     tail_bytes: u64,
     /// The part of `tail_bytes` that the last round for memory left out.
     left_out_bytes: u64,
+    /// The part of `tail_bytes` that this round could not have written, however small.
+    unwritable_bytes: u64,
+    /// See [`crate::shard::Shard::fit_to_memory`].
+    all_tails_max: Option<u64>,
 }
 
 /// What one sync operation covers.
@@ -217,6 +221,17 @@ impl WriteBehind {
     /// The tail bytes that count against the memory limit.
     fn counted_bytes(&self) -> u64 {
         self.tail_bytes - self.left_out_bytes
+    }
+
+    /// Whether the writable tails, small ones too, take at least their limit divided by `part`.
+    fn all_tails_exceed(&self, part: u64) -> bool {
+        let writable = self.tail_bytes - self.unwritable_bytes;
+        self.all_tails_max.is_some_and(|it| writable >= it / part)
+    }
+
+    /// Whether every batch, a follower's too, should wait for the running round to free memory.
+    pub fn is_out_of_memory(&self) -> bool {
+        self.jobs > 0 && !self.is_disk_full && self.all_tails_exceed(1)
     }
 
     /// Panics if the job count disagrees with the logs.

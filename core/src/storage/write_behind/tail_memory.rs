@@ -4,6 +4,9 @@
 //!
 //! A round leaves out tails that are small, uncommitted or unwritable, and they do not count until the next round. They
 //! therefore delay no producer and start no round, and only the ring bounds them.
+//!
+//! Where memory is too small for full rings, the driver sets a second limit. It counts small tails too, and it also
+//! holds back followers.
 
 use crate::config::Config;
 use crate::log::Log;
@@ -15,6 +18,10 @@ use crate::turn::Turn;
 const SMALLEST_PART: u64 = 256;
 
 impl Storage {
+    pub(crate) fn limit_all_tails(&mut self, bytes: u64) {
+        self.write_behind.all_tails_max = Some(bytes);
+    }
+
     /// Starts a round of write-behind once tails take half of their limit. The other half fills meanwhile. If the turn
     /// began `between_rounds`, this joins the jobs that the checkpoint has just started.
     pub(in crate::storage) fn free_memory(&mut self, turn: &mut Turn, between_rounds: bool) {
@@ -24,18 +31,26 @@ impl Storage {
             self.write_behind.tail_bytes,
             self.write_behind.left_out_bytes,
         ) = (all, self.write_behind.left_out_bytes.min(all));
+        self.write_behind.unwritable_bytes = self.write_behind.unwritable_bytes.min(all);
+        let takes_all = self.write_behind.all_tails_exceed(2);
         let is_able = between_rounds
             && self.write_behind.may_start_job(turn)
             && turn.has_metadata()
             && !self.lifecycle.is_stopping();
-        if self.write_behind.counted_bytes() < most / 2 || !is_able {
+        if !is_able || (self.write_behind.counted_bytes() < most / 2 && !takes_all) {
             return;
         }
         if self.journal.has_unsynced() {
             // Only what is durable is written behind.
             self.journal.flush_now(turn.now.mono);
         }
+        self.start_round(turn, if takes_all { 1 } else { most / SMALLEST_PART });
+    }
+
+    /// Starts a job for each tail that has at least `smallest` bytes to write.
+    fn start_round(&mut self, turn: &mut Turn, smallest: u64) {
         self.write_behind.left_out_bytes = self.write_behind.failing_bytes(&self.replicas);
+        let mut writable = 0;
         for (_, id) in self.replicas.unwritten().clone() {
             let Some(log) = self
                 .replicas
@@ -48,8 +63,9 @@ impl Storage {
             // little.
             if log.can_list_extents() {
                 self.list_extents(turn, id, log.tail_middle());
-                self.write_behind.left_out_bytes +=
-                    self.replicas.log(&id).map_or(0, Log::tail_bytes);
+                let kept = self.replicas.log(&id).map_or(0, Log::tail_bytes);
+                self.write_behind.left_out_bytes += kept;
+                writable += kept;
                 self.write_behind.tail_bytes = self.replicas.tail_bytes();
                 continue;
             }
@@ -57,7 +73,8 @@ impl Storage {
             let jobs = self.write_behind.jobs;
             let [stable, durable] = [log.stable_end(), log.durable_end()]
                 .map(|end| bytes - log.below(end).hidden_bytes());
-            if stable >= most / SMALLEST_PART && self.write_behind.may_start_job(turn) {
+            writable += stable;
+            if stable >= smallest && self.write_behind.may_start_job(turn) {
                 self.start_job(turn, id);
             }
             self.write_behind.left_out_bytes += if self.write_behind.jobs > jobs {
@@ -66,6 +83,7 @@ impl Storage {
                 bytes
             };
         }
+        self.write_behind.unwritable_bytes = self.write_behind.tail_bytes.saturating_sub(writable);
     }
 
     /// Whether a client's batch should wait, for journal space or for a round of write-behind to free memory. A
@@ -75,6 +93,7 @@ impl Storage {
         (self.write_behind.jobs > 0
             && self.write_behind.counted_bytes() >= most
             && !self.write_behind.is_disk_full())
+            || self.write_behind.is_out_of_memory()
             || self.must_wait(config, bytes, large)
     }
 }

@@ -12,7 +12,7 @@ pub mod jwks;
 pub mod listeners;
 pub mod node_id;
 mod pkcs12;
-mod pools;
+pub mod pools;
 pub mod settings;
 pub mod store;
 pub mod suggest;

@@ -1,4 +1,4 @@
-//! Sizes the core's pools for the memory that a broker may use.
+//! Sizes the pools for the memory that a broker may use.
 
 use seedlog_core::limits::Limits;
 
@@ -8,15 +8,18 @@ use crate::memory::SMALL_BELOW;
 const OVERHEAD: u64 = 128 << 20;
 /// The pools shrink to this fraction and no further, so that each still holds a few batches.
 const SHRINKS_BY_MAX: u64 = 16;
+/// A request takes twice its size, and each shard runs one whatever its size. This holds the largest body of the HTTP API.
+const REQUEST_BYTES_MIN: u64 = 16 << 20;
 
 /// The size within `memory` bytes of a pool that has `full` by default.
-fn size_within(memory: u64, full: u64) -> u64 {
+pub fn size_within(memory: u64, full: u64) -> u64 {
     let usable = memory.clamp(OVERHEAD, SMALL_BELOW) - OVERHEAD;
     (full * usable / (SMALL_BELOW - OVERHEAD)).max(full / SHRINKS_BY_MAX)
 }
 
-/// Shrinks the bounds at which clients wait or a cache forgets. Those on groups, transactions and producers stay,
-/// because the broker would refuse or forget what a larger one has stored.
+/// Shrinks the size of a request, and the bounds at which clients wait or a cache forgets.
+/// Those on groups, sessions, transactions and
+/// producers stay, because the broker would refuse a client, or forget what a larger one has stored.
 pub(crate) fn within(memory: u64, limits: Limits) -> Limits {
     let size = |full| size_within(memory, full);
     Limits {
@@ -29,8 +32,8 @@ pub(crate) fn within(memory: u64, limits: Limits) -> Limits {
         row_bytes: size(limits.row_bytes),
         tail_batches: size(limits.tail_batches),
         tail_bytes: size(limits.tail_bytes),
-        session_partitions: size(limits.session_partitions),
         key_bytes: size(limits.key_bytes),
+        request_max_bytes: size(limits.request_max_bytes as u64).max(REQUEST_BYTES_MIN) as usize,
         ..limits
     }
 }

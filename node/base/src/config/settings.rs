@@ -75,6 +75,7 @@ pub struct BrokerSettings {
     auto_create_topics: bool,
     default_partitions: u32,
     fetch_max_bytes: Option<usize>,
+    request_max_bytes: Option<usize>,
     journal_memory_bytes: Option<u64>,
     memory_limit: u64,
     limits: Limits,
@@ -129,6 +130,7 @@ impl BrokerSettings {
             auto_create_topics: true,
             default_partitions: 1,
             fetch_max_bytes: None,
+            request_max_bytes: None,
             journal_memory_bytes: None,
             memory_limit: memory::limit(),
             limits: Limits::DEFAULT,
@@ -155,12 +157,15 @@ impl BrokerSettings {
             AUTO_CREATE => self.auto_create_topics = boolean(name, value).map_err(invalid)?,
             PARTITIONS => self.default_partitions = within(1..=ADDED_MAX)? as u32,
             FETCH_MAX => self.fetch_max_bytes = Some(within(FETCH_MAX_RANGE)? as usize),
-            REQUEST_MAX => self.limits.request_max_bytes = within(1..=i32::MAX as u64)? as usize,
+            REQUEST_MAX => self.request_max_bytes = Some(within(1..=i32::MAX as u64)? as usize),
             IDLE if value.trim() == "-1" => self.limits.idle_ms = u64::MAX,
             IDLE => self.limits.idle_ms = within(1..=i64::MAX as u64)?,
             JOURNAL_MEMORY => self.journal_memory_bytes = Some(within(1 << 20..=1 << 40)?),
             MEMORY_LIMIT if value.trim() == "-1" => self.memory_limit = memory::limit(),
-            MEMORY_LIMIT => self.memory_limit = within(64 << 20..=i64::MAX as u64)?,
+            MEMORY_LIMIT => {
+                let why = format!("{name} is a size from 64MiB on, or -1 for the memory of the machine or container");
+                self.memory_limit = within(64 << 20..=i64::MAX as u64).map_err(|_| invalid(why))?
+            }
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
             PRINCIPAL_RULES => {
                 self.principal_rules =
@@ -212,10 +217,14 @@ impl BrokerSettings {
         let sized = pools::within(self.memory_limit, self.limits);
         let by_shards = (FETCH_MAX_PER_SHARD * usize::from(shards))
             .clamp(FETCH_MAX_DEFAULT, 2 * FETCH_MAX_DEFAULT);
-        // One response must leave most of a small pool to the others.
+        // One response must fit into the smallest share that a shard gets of the pool.
         let fetch_default = by_shards.min(sized.fetch_bytes as usize / 8);
+        // A response gets at most half of its shard's pool, and a setting wins over the memory.
+        let for_setting = 2 * u64::from(shards) * self.fetch_max_bytes.unwrap_or(0) as u64;
         let limits = Limits {
+            fetch_bytes: for_setting.clamp(sized.fetch_bytes, self.limits.fetch_bytes),
             fetch_max_bytes: self.fetch_max_bytes.unwrap_or(fetch_default),
+            request_max_bytes: self.request_max_bytes.unwrap_or(sized.request_max_bytes),
             tail_bytes: self.journal_memory_bytes.unwrap_or(sized.tail_bytes),
             ..sized
         };
@@ -276,8 +285,9 @@ impl BrokerSettings {
             (
                 MEMORY_LIMIT,
                 "-1".into(),
-                "The memory that the broker plans with; -1 for that of its machine or container. Below 1 GiB, its \
-                 pools and the defaults of fetch.max.bytes and journal.memory.bytes shrink.",
+                "The memory that the broker plans with, from 64 MiB on; -1 for that of its machine or container. Below \
+                 1 GiB, its pools and the defaults of fetch.max.bytes, socket.request.max.bytes and \
+                 journal.memory.bytes shrink.",
             ),
             (
                 PRINCIPAL_RULES,
@@ -339,13 +349,26 @@ mod tests {
             let it = BrokerSettings::parse(&texts)
                 .expect("taken")
                 .shard_limits(8);
-            [it.produce_bytes, it.tail_bytes, it.fetch_max_bytes as u64].map(|it| it >> 20)
+            let sizes = [it.fetch_max_bytes, it.request_max_bytes].map(|it| it as u64);
+            [
+                it.produce_bytes,
+                it.tail_bytes,
+                it.fetch_bytes,
+                sizes[0],
+                sizes[1],
+            ]
+            .map(|it| it >> 20)
         };
         let small = "memory.limit.bytes=576MiB";
-        assert_eq!(limits(&["memory.limit.bytes=1GiB"]), [16, 12, 16]);
-        assert_eq!(limits(&[small]), [8, 6, 10]);
-        let set = ["journal.memory.bytes=48MiB", "fetch.max.bytes=50MiB", small];
-        assert_eq!(limits(&set), [8, 12, 50]);
+        assert_eq!(limits(&["memory.limit.bytes=1GiB"]), [16, 12, 20, 16, 100]);
+        assert_eq!(limits(&[small]), [8, 6, 10, 10, 50]);
+        let set = [
+            "journal.memory.bytes=48MiB",
+            "fetch.max.bytes=50MiB",
+            "socket.request.max.bytes=90MiB",
+            small,
+        ];
+        assert_eq!(limits(&set), [8, 12, 20, 50, 90]);
     }
 
     #[test]

@@ -45,14 +45,13 @@ pub fn drop_cached(file: &File, range: Range<u64>) -> Result<()> {
     })
 }
 
-/// Hands the dirty pages of this range to the device, and waits for it. That does not make them durable.
+/// Hands the dirty pages of this range to the device. That does not make them durable.
 ///
 /// Linux reports a failed page once, so a later sync may succeed after an error of this call.
 #[allow(unsafe_code, reason = "rustix has no sync_file_range")]
-pub fn write_back(file: &File, range: Range<u64>) -> io::Result<()> {
-    let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
-        | libc::SYNC_FILE_RANGE_WRITE
-        | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+pub fn write_back(file: &File, range: Range<u64>, waits: bool) -> io::Result<()> {
+    let waiting = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    let flags = libc::SYNC_FILE_RANGE_WRITE | if waits { waiting } else { 0 };
     let (offset, len) = (range.start as _, (range.end - range.start) as _);
     // SAFETY: it takes no pointer.
     if unsafe { libc::sync_file_range(file.as_raw_fd(), offset, len, flags) } == 0 {

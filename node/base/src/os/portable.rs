@@ -36,7 +36,7 @@ pub fn drop_cached(_: &File, _: Range<u64>) -> Result<()> {
     Ok(())
 }
 
-pub fn write_back(_: &File, _: Range<u64>) -> io::Result<()> {
+pub fn write_back(_: &File, _: Range<u64>, _: bool) -> io::Result<()> {
     Ok(())
 }
 

@@ -13,8 +13,6 @@ use seedlog_server::descriptors::{raise_open_files, Descriptors};
 
 use super::finding::Finding;
 
-/// The smallest limit under which a broker is tested.
-const MEMORY_MIN: u64 = 256 << 20;
 /// The default `segment.bytes`.
 const SEGMENT_BYTES: u64 = 1 << 30;
 const SWAPPINESS_MAX: u32 = 10;
@@ -70,7 +68,7 @@ impl Host {
                 "Segments grow to 1 GiB by default. Remove the limit: `ulimit -f unlimited`, or LimitFSIZE=infinity.",
             ),
             Finding::new("memory", ByteSize(self.memory).to_string()).warning_if(
-                self.memory < MEMORY_MIN,
+                self.memory < memory::ADVISED_MIN,
                 "A burst can get the broker killed. Allow 256 MiB, and more to serve consumers from the page cache.",
             ),
             Finding::new("swap", swap.unwrap_or("off".into())).warning_if(

@@ -84,9 +84,9 @@ fn a_rename_that_fails_brings_no_zeroes_to_its_target() {
 }
 
 #[test]
-fn a_read_from_the_device_begins_anywhere_and_drops_no_page() {
+fn a_read_from_the_device_begins_anywhere_and_drops_its_pages() {
     let mut segment = Segment::new("scrubbed");
-    segment.append(&[MIB + 77]);
+    segment.append(&[6 * MIB]);
     let (file, before) = (segment.name(), os::bytes_read_by_thread());
     let read = worker().execute(&DiskRequest::Read {
         file,
@@ -95,8 +95,13 @@ fn a_read_from_the_device_begins_anywhere_and_drops_no_page() {
         past_cache: true,
     });
     let loaded = os::bytes_read_by_thread() - before;
-    assert!(read == Ok(DiskDone::Data(segment.held[4_099..].to_vec().into())));
-    assert!(segment.is_cached(MIB / 2));
+    assert!(
+        read == Ok(DiskDone::Data(
+            segment.held[4_099..][..2 << 20].to_vec().into()
+        ))
+    );
+    let cached = [MIB / 2, 5 * MIB].map(|at| segment.is_cached(at));
+    assert_eq!(cached, [!cache_can_be_seen("dropped"), true]);
     assert_eq!(loaded >= MIB - PAGE, cache_can_be_seen("scrubber"));
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use memmap2::MmapMut;
-use rustix::fs::OFlags;
+use rustix::fs::{fcntl_setfl, OFlags};
 use rustix::io::Errno;
 use seedlog_base::logging::rate_limit::RateLimited;
 use seedlog_base::memory::check_fits;
@@ -319,44 +319,23 @@ impl Worker {
     }
 
     fn read_from_device(&self, name: &str, offset: u64, len: u64) -> io::Result<Bytes> {
-        if let Some(bytes) = self.read_direct(name, offset, len) {
+        let path = self.root.join(name);
+        let (file, size) = open_to_read(&path, OFlags::NONBLOCK)?;
+        let wanted = len.min(size.saturating_sub(offset));
+        check_memory(name, size, wanted as usize)?;
+        // A cached page may hold a bad read that the device would not repeat, and consumers would get it for ever.
+        // Linux keeps a large page that the range covers only in part.
+        let page = HUGE_PAGE as u64;
+        os::drop_cached(
+            &file,
+            offset / page * page..(offset + wanted).next_multiple_of(page),
+        )?;
+        let direct = os::O_DIRECT.filter(|it| fcntl_setfl(&file, *it).is_ok());
+        if let Some(bytes) = direct.and_then(|_| read_direct(&file, offset, wanted as usize)) {
             return Ok(bytes);
         }
-        let (file, size) = open_to_read(&self.root.join(name), OFlags::NONBLOCK)?;
-        // Clean pages are dropped, so that the bytes come from the device. Linux keeps a large page that the range
-        // covers only in part.
-        os::drop_cached(&file, 0..size.next_multiple_of(HUGE_PAGE as u64))?;
-        let wanted = len.min(size.saturating_sub(offset)) as usize;
-        check_memory(name, size, wanted)?;
-        Ok(read_exact(&file, offset, wanted)?.into())
-    }
-
-    /// Reads with direct I/O. Returns `None` on any failure: the caller then reads through the page cache, and reports
-    /// that read's error.
-    fn read_direct(&self, name: &str, offset: u64, len: u64) -> Option<Bytes> {
-        let (file, size) =
-            open_to_read(&self.root.join(name), os::O_DIRECT? | OFlags::NONBLOCK).ok()?;
-        let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
-        check_memory(name, size, wanted).ok()?;
-        let before = (offset % ALIGNED as u64) as usize;
-        let (start, end) = (offset - before as u64, before + wanted);
-        // Dropping a mapping frees it at once. The allocator would keep the memory of all journals for a second, just
-        // when recovery builds its logs.
-        let mut buffer = MmapMut::map_anon(end.next_multiple_of(ALIGNED)).ok()?;
-        let mut taken = 0;
-        while taken < end {
-            let rest = buffer.get_mut(taken..)?;
-            match file.read_at(rest, start + taken as u64).ok()? {
-                0 => return None,
-                more => taken += more,
-            }
-        }
-        let from = if planted!(ReadFromBlockStart) {
-            0
-        } else {
-            before
-        };
-        Some(Bytes::from_owner(buffer).slice(from..from + wanted))
+        fcntl_setfl(&file, OFlags::empty())?;
+        Ok(read_exact(&file, offset, wanted as usize)?.into())
     }
 
     fn write(&mut self, name: &str, offset: u64, pieces: &[Bytes], sync: bool) -> Outcome {
@@ -391,6 +370,30 @@ impl Worker {
         }
         Ok(DiskDone::Done)
     }
+}
+
+/// Reads with direct I/O. Returns `None` on any failure: the caller then reads through the page cache, and reports
+/// that read's error.
+fn read_direct(file: &File, offset: u64, wanted: usize) -> Option<Bytes> {
+    let before = (offset % ALIGNED as u64) as usize;
+    let (start, end) = (offset - before as u64, before + wanted);
+    // Dropping a mapping frees it at once. The allocator would keep the memory of all journals for a second, just
+    // when recovery builds its logs.
+    let mut buffer = MmapMut::map_anon(end.next_multiple_of(ALIGNED)).ok()?;
+    let mut taken = 0;
+    while taken < end {
+        let rest = buffer.get_mut(taken..)?;
+        match file.read_at(rest, start + taken as u64).ok()? {
+            0 => return None,
+            more => taken += more,
+        }
+    }
+    let from = if planted!(ReadFromBlockStart) {
+        0
+    } else {
+        before
+    };
+    Some(Bytes::from_owner(buffer).slice(from..from + wanted))
 }
 
 /// Returns the open file. With `create`, a missing file and its directories are created.
