@@ -85,6 +85,8 @@ def running(command: list[str]) -> Iterator["subprocess.Popen[str]"]:
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
             yield process
+            # The block's end would close the pipe before the client has printed its result.
+            process.wait()
         except BaseException:
             process.kill()
             raise
