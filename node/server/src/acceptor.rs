@@ -332,6 +332,13 @@ mod tests {
         drop(first);
         assert_eq!(acceptor.accept().await.1.listener, 0);
         acceptor.close();
-        assert_eq!(connect(b).err(), Some(io::ErrorKind::ConnectionRefused));
+        // Another test starts a child process, which holds a copy of the socket until its `exec`.
+        let refusal = async {
+            while connect(b).err() != Some(io::ErrorKind::ConnectionRefused) {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let waited = tokio::time::timeout(Duration::from_secs(10), refusal).await;
+        waited.expect("a closed listener refuses");
     }
 }
