@@ -13,6 +13,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from checkout import TARGET
@@ -85,7 +86,8 @@ def catch_up(binary: Path, folder: Path, prefix: list[str]) -> None:
             follower.stop(signal.SIGTERM)
             cluster.seedlog("bench", "produce", topic, "--total=800MB", f"--batch-size={batch}")
             follower.start()
-            wait_until("a full ISR", lambda it=topic: follower.is_ready() and cluster.has_settled(it), TIMEOUT_SECONDS)
+            wait_until("a ready follower", follower.is_ready, TIMEOUT_SECONDS)
+            wait_until("a full ISR", partial(cluster.has_settled, topic), TIMEOUT_SECONDS)
             print(f"A follower caught up on {partitions} partitions; its peak was {peak_mib(follower)} MiB")
 
 
