@@ -21,6 +21,7 @@ FLOORS = {
     "net": 228,
     "node": 300,
     "offline": 3,
+    "schema": 44,
     "server": 33,
     "sim": 400,
     "test": 1,

@@ -161,7 +161,7 @@ impl<'a> Rights<'a> {
         self.identity
     }
 
-    pub(super) fn authorizer(&self) -> &Authorizer<'a> {
+    pub fn authorizer(&self) -> &Authorizer<'a> {
         &self.authorizer
     }
 
@@ -176,7 +176,7 @@ impl<'a> Rights<'a> {
     }
 
     /// Checks a right that a part of the request needs. A denial is audited, even in the mode `log`.
-    pub(super) fn require(
+    pub fn require(
         &mut self,
         operation: AclOperation,
         resource_type: AclResourceType,

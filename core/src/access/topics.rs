@@ -7,8 +7,9 @@ use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
 use crate::api::AclOperation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::image::{fold_name, AUTHORIZER_MODE, SUPER_USERS};
+use crate::image::{fold_name, is_reserved, AUTHORIZER_MODE, SCHEMAS_TOPIC, SUPER_USERS};
 use crate::metadata::{decide_name, COLLIDES};
+use crate::principal::Identity;
 
 /// The state that the check of a Metadata request passes to its filter.
 #[derive(Clone, Debug)]
@@ -128,6 +129,10 @@ impl Guarded for CreateTopicsRequest {
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         Verdict::each(&mut self.topics, |it| {
+            if is_reserved(&it.name) && *rights.identity() != Identity::BROKER {
+                let why = "this name is reserved for the schema registry";
+                return Some(it.refused(ErrorCode::InvalidTopic, why));
+            }
             Some(it.refused(rights.require_creation(&it.name).err()?, REFUSED))
         })
     }
@@ -186,15 +191,26 @@ fn refuse_deletion(rights: &mut Rights, topic: &TopicToDelete) -> Option<TopicDe
     }
 }
 
+/// The registry's topic holds the schemas of all teams, so no right on topics is enough to delete it.
+fn refuse_emptying_registry(rights: &mut Rights, topic: &TopicToDelete) -> Option<TopicDeleted> {
+    let by_id = || Some(rights.image().topics().get(&topic.id)?.name());
+    if topic.name.as_deref().or_else(by_id) != Some(SCHEMAS_TOPIC) {
+        return None;
+    }
+    Some(topic.refused(rights.require_on_cluster(Alter).err()?, REFUSED))
+}
+
 impl Guarded for DeleteTopicsRequest {
     type Kept = Vec<TopicDeleted>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
-        if rights.has_on_cluster(Delete) {
-            Verdict::Run(Vec::new())
-        } else {
-            Verdict::each(&mut self.topics, |it| refuse_deletion(rights, it))
-        }
+        let may_delete_all = rights.has_on_cluster(Delete);
+        Verdict::each(&mut self.topics, |it| {
+            let refusal = (!may_delete_all).then(|| refuse_deletion(rights, it));
+            refusal
+                .flatten()
+                .or_else(|| refuse_emptying_registry(rights, it))
+        })
     }
 
     fn filter(response: &mut DeleteTopicsResponse, kept: Self::Kept, _: &Rights) {
@@ -224,6 +240,9 @@ fn config_error(
     name: &str,
 ) -> Option<ErrorCode> {
     let outcome = match kind {
+        RESOURCE_TOPIC if name == SCHEMAS_TOPIC && operation == AlterConfigs => {
+            rights.require_on_cluster(operation)
+        }
         RESOURCE_TOPIC => rights.require_on_name(operation, name),
         RESOURCE_GROUP => rights.require(operation, AclResourceType::Group, name),
         _ => rights.require_on_cluster(operation),

@@ -25,8 +25,8 @@ pub(crate) mod topic_config;
 pub use config_keys::{broker_name_of, LISTED_CONFIGS};
 pub use dead_letters::DeadLetterConfig;
 pub use group_config::GroupConfig;
-pub(crate) use internal_topics::is_internal;
-pub use internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+pub(crate) use internal_topics::{is_internal, is_reserved};
+pub use internal_topics::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 pub use numeric_configs::is_cluster_config;
 pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{

@@ -101,6 +101,15 @@ impl TopicConfig {
         if topic.name == TRANSACTIONS_TOPIC {
             config.flush_messages = 1;
         }
+        // No default of the cluster may lose a change of the registry, or refuse it.
+        if topic.name == super::SCHEMAS_TOPIC {
+            config = TopicConfig {
+                keeps_all: true,
+                min_isr: config.min_isr,
+                log_append_time: true,
+                ..TopicConfig::default()
+            };
+        }
         if config.compacts {
             config.segment_ms = config.segment_ms.min(config.max_lag_ms);
         }

@@ -18,7 +18,7 @@ use crate::image::config_keys::LISTED_CONFIGS;
 use crate::image::quote::Quote;
 use crate::image::{
     fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
-    TransactionsRecord, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
+    TransactionsRecord, SCHEMAS_TOPIC, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
 };
 
 /// The most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH` (`ReplicationControlManager`). More
@@ -165,8 +165,9 @@ fn topic_record(
 /// Returns the replication factor of a new topic. The caller validates it.
 fn factor_of(image: &Image, config: &Config, topic: &NewTopic) -> usize {
     let set = config.settings.topic_defaults.replication_factor();
-    // As in Kafka, the default for topics does not apply to the coordinators' topics, since it may be low.
-    let default = set.filter(|_| !image.is_coordinator_topic(&topic.name));
+    // As in Kafka, the default for topics does not apply to internal topics, since it may be low.
+    let default =
+        set.filter(|_| !image.is_coordinator_topic(&topic.name) && topic.name != SCHEMAS_TOPIC);
     let named = usize::try_from(topic.replication_factor).ok().or(default);
     let named = named.unwrap_or(image.default_replicas(config));
     let assigned = topic.assignments.first();
@@ -570,6 +571,10 @@ fn check_growth(
             "this topic cannot grow, because its partition count assigns {keys} to coordinators"
         );
         return Err((ErrorCode::InvalidPartitions, text));
+    }
+    if name == SCHEMAS_TOPIC {
+        let text = "this topic cannot grow, because the schema registry uses one partition";
+        return Err((ErrorCode::InvalidPartitions, text.into()));
     }
     let now = topic.partitions();
     let added = u32::try_from(total).unwrap_or(0).saturating_sub(now);

@@ -7,6 +7,7 @@
 //! component calls another. The gateway sends requests as messages, even to its own shard. The last shard of a broker
 //! hosts the metadata log and serves no clients. See "The core's contract" in `docs/architecture.md`.
 
+mod authorization;
 mod coordinators;
 mod dispatch;
 mod inspect;

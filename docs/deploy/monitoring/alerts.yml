@@ -90,6 +90,14 @@ groups:
           summary: "{{ $labels.instance }} cannot read records of {{ $value }} replicas"
           runbook: docs/monitoring.md#seedlogdamagedreplica
 
+      - alert: SeedlogRegistryUnreadable
+        expr: seedlog_registry_unreadable > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read the schema registry's topic"
+          runbook: docs/monitoring.md#seedlogregistryunreadable
+
       - alert: SeedlogStalled
         expr: max by (job, instance) (seedlog_sync_pending_seconds) > 10 or seedlog_broker_unresponsive_shards > 0
         for: 1m

@@ -4,6 +4,7 @@
 #![allow(missing_docs, reason = "the crate offers no API")]
 
 pub mod config;
+pub mod http_client;
 pub mod logging;
 pub mod memory;
 pub mod os;

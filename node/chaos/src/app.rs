@@ -32,6 +32,8 @@ pub struct Environment {
     /// Further variables that get `bootstrap`.
     pub variables: Vec<String>,
     pub control: String,
+    /// The URLs of the schema registry.
+    pub registry: String,
     pub state_dir: PathBuf,
 }
 
@@ -48,6 +50,7 @@ impl Environment {
                     .map(|it| (it, &self.bootstrap)),
             )
             .env("SEEDLOG_CONTROL", &self.control)
+            .env("SEEDLOG_REGISTRY", &self.registry)
             .env("SEEDLOG_STATE_DIR", &self.state_dir);
         command
     }

@@ -75,6 +75,8 @@ struct Ports {
     relayed: Port,
     admin: Port,
     peer: Port,
+    /// It has no relay, so only faults of its broker strike it.
+    registry: Port,
 }
 
 /// What a broker needs for each of its starts.
@@ -145,18 +147,28 @@ pub struct Cluster {
     ports: Vec<Rc<Ports>>,
     /// The addresses for clients, with commas between them.
     pub bootstrap: String,
+    /// The URLs of the schema registry, with commas between them.
+    pub registry: String,
+}
+
+/// Reserves the port that is this far above `first`, or a free one if that is 0.
+fn port_above(options: &Options, first: u16, offset: usize, why: &str) -> Result<Port, ChaosError> {
+    let port = match first {
+        0 => Some(0),
+        first => first.checked_add(offset as u16),
+    };
+    let port = port.ok_or_else(|| ChaosError::Usage(why.into()))?;
+    Port::reserve(SocketAddr::new(options.host, port))
 }
 
 /// Reserves the port that is this far above `--port`, or a free one.
 pub fn public_port(options: &Options, offset: usize) -> Result<Port, ChaosError> {
-    let port = match options.port {
-        0 => Some(0),
-        first => first.checked_add(offset as u16),
-    };
-    let port = port.ok_or(ChaosError::Usage(
-        "--port needs three more ports above it".into(),
-    ))?;
-    Port::reserve(SocketAddr::new(options.host, port))
+    port_above(
+        options,
+        options.port,
+        offset,
+        "--port needs three more ports above it",
+    )
 }
 
 pub fn advertised(options: &Options, port: &Port) -> String {
@@ -171,6 +183,19 @@ fn settings(options: &Options) -> impl Iterator<Item = &str> {
     all.flat_map(|it| ["--config", it])
 }
 
+impl Ports {
+    fn reserve(options: &Options, node: usize) -> Result<Rc<Ports>, ChaosError> {
+        let why = "--registry-port needs two more ports above it";
+        Ok(Rc::new(Ports {
+            public: public_port(options, node)?,
+            registry: port_above(options, options.registry_port, node, why)?,
+            relayed: Port::on_loopback()?,
+            admin: Port::on_loopback()?,
+            peer: Port::on_loopback()?,
+        }))
+    }
+}
+
 impl Cluster {
     /// Starts the brokers, and does not wait for them. `failures` learns of a broker that ends unasked.
     pub fn start(
@@ -179,14 +204,7 @@ impl Cluster {
         relay: &Rc<Relay>,
         failures: &UnboundedSender<ChaosError>,
     ) -> Result<Cluster, ChaosError> {
-        let each = (0..BROKERS).map(|node| {
-            Ok(Rc::new(Ports {
-                public: public_port(options, node)?,
-                relayed: Port::on_loopback()?,
-                admin: Port::on_loopback()?,
-                peer: Port::on_loopback()?,
-            }))
-        });
+        let each = (0..BROKERS).map(|node| Ports::reserve(options, node));
         let ports = each.collect::<Result<Vec<_>, ChaosError>>()?;
         let voters =
             (ports.iter().enumerate()).map(|(node, it)| format!("{node}@{}", it.peer.address));
@@ -202,7 +220,15 @@ impl Cluster {
                 ports.relayed.address, ports.admin.address, ports.peer.address
             );
             let public = advertised(options, &ports.public);
-            let args = own.split(' ').chain([&public[..]]).chain(settings(options));
+            let registry = format!(
+                "--listener=registry://{}?registry&advertise={}",
+                ports.registry.address,
+                advertised(options, &ports.registry)
+            );
+            let args = own
+                .split(' ')
+                .chain([&public[..], &registry])
+                .chain(settings(options));
             let launcher = Rc::new(Launcher {
                 node,
                 binary: paths.binary.clone(),
@@ -221,7 +247,11 @@ impl Cluster {
         }
         let bootstrap =
             Vec::from_iter(ports.iter().map(|it| advertised(options, &it.public))).join(",");
+        let urls = ports
+            .iter()
+            .map(|it| format!("http://{}", advertised(options, &it.registry)));
         Ok(Cluster {
+            registry: Vec::from_iter(urls).join(","),
             brokers,
             ports,
             bootstrap,

@@ -23,6 +23,8 @@ pub struct Options {
     pub advertise: String,
     /// The first of four consecutive ports, or 0 for free ones.
     pub port: u16,
+    /// The first of the schema registry's three ports, or 0 for free ones.
+    pub registry_port: u16,
     /// Broker settings, as `name=value`.
     pub configs: Vec<String>,
     /// How long the application may make no progress after the faults.

@@ -192,7 +192,7 @@ impl Run<'_> {
     fn start_app(&self, environment: Environment) -> Result<UnboundedReceiver<Exit>, ChaosError> {
         let ((exits, receiver), words) = (unbounded_channel(), &self.supervisor.options.command);
         if words.is_empty() {
-            let line = serde_json::json!({"bootstrap": environment.bootstrap, "control": environment.control});
+            let line = serde_json::json!({"bootstrap": environment.bootstrap, "control": environment.control, "registry": environment.registry});
             writeln!(io::stdout(), "{line}")
                 .map_err(ChaosError::io("cannot write the addresses"))?;
         }

@@ -207,6 +207,7 @@ impl Runner {
             bootstrap: cluster.bootstrap.clone(),
             variables: self.options.variables.clone(),
             control: format!("http://{}/{token}", advertised(&self.options, &control)),
+            registry: cluster.registry.clone(),
             state_dir,
         };
         let of_scripts = Environment {

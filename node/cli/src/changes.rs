@@ -18,7 +18,9 @@ fn is_change(matches: &ArgMatches) -> bool {
     };
     match names[..] {
         [.., "ls" | "describe" | "get" | "status" | "health" | "members"]
-        | ["bench", "consume"] => false,
+        | ["bench", "consume"]
+        | ["schema", "check" | "export"] => false,
+        ["schema", "config"] => ["compatibility", "mode", "reset"].into_iter().any(is_given),
         ["consume"] => is_given("group") || is_given("queue"),
         ["topic", "trim"] | ["group", "reset" | "resend"] | ["acl", "enforce"] => {
             is_given("execute")
@@ -37,10 +39,15 @@ pub fn prepare(arguments: &Arguments, matches: &ArgMatches) {
         return;
     };
     output::outlive_reader();
-    if let Some((name, origin)) = target.profile.zip(arguments.origin_of("profile")) {
-        report_error(&format!(
+    let Some((name, origin)) = target.profile.zip(arguments.origin_of("profile")) else {
+        return;
+    };
+    match matches.subcommand_matches("schema") {
+        None => report_error(&format!(
             "using profile {name} at {} ({origin})",
             target.bootstrap
-        ));
+        )),
+        Some(it) if it.value_source("registry").is_some() => {}
+        Some(_) => report_error(&format!("using the registry of profile {name} ({origin})")),
     }
 }

@@ -111,6 +111,9 @@ pub struct Chaos {
     /// Port of the first broker. The other two and the control API take the next three. 0 chooses free ports.
     #[arg(long, default_value_t = 0)]
     port: u16,
+    /// Port of the first broker's schema registry. The other two take the next two. 0 chooses free ports.
+    #[arg(long, default_value_t = 0)]
+    registry_port: u16,
 }
 
 fn seeds(text: &str) -> Result<RangeInclusive<u64>, &'static str> {
@@ -219,6 +222,7 @@ impl Chaos {
             host: self.host,
             advertise: self.advertise.clone().unwrap_or(host),
             port: self.port,
+            registry_port: self.registry_port,
             configs: self.config.clone(),
             settle: self.settle,
             out: self.out.clone(),

@@ -79,6 +79,12 @@ pub enum CommandError {
         source: ClientError,
         advice: &'static str,
     },
+    /// The schema registry has refused a request.
+    #[error("{} [{}]", .0.message, .0.code)]
+    Registry(#[from] seedlog_schema::error::Error),
+    /// No schema registry has answered, for this reason.
+    #[error("{0}")]
+    NoRegistry(String),
     #[error("stopped before the end of the input")]
     Interrupted,
     /// The reader of the output has seen enough, as in `seedlog consume clicks | head`. This counts as success.
@@ -127,6 +133,7 @@ impl CommandError {
             CommandError::OutputClosed => 0,
             CommandError::Usage(_) | CommandError::Flags(_) => 2,
             _ if self.is_unreachable() => 3,
+            CommandError::NoRegistry(_) => 3,
             CommandError::Interrupted => 130,
             CommandError::Both { first, .. } => first.exit_code(),
             CommandError::WithOutcome { cause, .. } => cause.exit_code(),

@@ -30,6 +30,7 @@ mod quota;
 mod record_json;
 mod record_text;
 mod recover;
+mod schema;
 mod serve;
 mod target;
 mod topic;
@@ -134,6 +135,8 @@ enum Command {
     Acl(Remote<acl::Acl>),
     /// Set, list and delete the quotas of users, client ids and IP addresses.
     Quota(Remote<quota::Quota>),
+    /// List, register, check, delete, export and import the schemas of any registry with Confluent's API.
+    Schema(schema::Schema),
     /// Save the address and the login of a cluster under a name, for --profile.
     Profile {
         #[command(subcommand)]
@@ -147,7 +150,7 @@ enum Command {
         command: Inspect,
     },
     /// Produce each line of standard input as a record, without its line ending.
-    Produce(Produce),
+    Produce(Box<Produce>),
     /// Print the records of topics.
     Consume(Consume),
     /// Benchmark any Kafka-compatible broker or cluster.
@@ -212,7 +215,9 @@ fn fail(error: &CommandError, matches: &ArgMatches) -> ExitCode {
 
 /// Parses the command line and runs the command. [`CommandError::exit_code`] defines the exit codes.
 pub fn run() -> ExitCode {
-    seedlog_chaos::guard::run_if_asked().unwrap_or_else(run_command)
+    let hidden =
+        seedlog_chaos::guard::run_if_asked().or_else(seedlog_schema::process::run_if_asked);
+    hidden.unwrap_or_else(run_command)
 }
 
 fn run_command() -> ExitCode {
@@ -263,6 +268,7 @@ fn run_command() -> ExitCode {
         Command::User(it) => it.run(user::run),
         Command::Acl(it) => it.run(acl::run),
         Command::Quota(it) => it.run(quota::run),
+        Command::Schema(options) => schema::run(&options),
         Command::Profile { command, printing } => profile::run(&command, printing.output()),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data).map_err(CommandError::from),
@@ -271,7 +277,7 @@ fn run_command() -> ExitCode {
         Command::Recover(options) => recover::run(&options),
         Command::Topic { command, printing } => topic::run(&command, printing.output()),
         Command::Completions { shell } => print_completions(shell),
-        Command::Produce(produce) => produce::produce(&produce),
+        Command::Produce(produce) => produce::produce(*produce),
         Command::Consume(options) => consume::consume(&options),
     };
     match outcome {

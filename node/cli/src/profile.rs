@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::arguments::error::ArgumentError;
 use crate::arguments::profiles::{self, Profiles, SERVERS};
 use crate::arguments::{environment, jaas, overriding_default_profile};
-use crate::command_config::{self, Properties};
+use crate::command_config::{self, registry, Properties};
 use crate::error::CommandError;
 use crate::output::{or_dash, print_json, print_rows, Output};
 use crate::target::{addresses, DEFAULT_ADDRESS};
@@ -50,7 +50,7 @@ pub struct Set {
     /// Broker address, or a comma-separated list of them. The default is bootstrap.servers of --command-config.
     #[arg(long = "bootstrap", short = 'b', visible_alias = "bootstrap-server", value_name = "BOOTSTRAP", value_parser = addresses)]
     address: Option<String>,
-    /// Copy security.protocol, sasl.* and ssl.* from these Kafka client properties.
+    /// Copy security.protocol, sasl.*, ssl.* and the schema registry's keys from these Kafka client properties.
     #[arg(long = "command-config", value_name = "FILE", conflicts_with_all = ["user", "tls", "ca"], value_parser = command_config::read_keys)]
     copied: Option<Properties>,
     /// Log in as this user.
@@ -68,6 +68,9 @@ pub struct Set {
     /// Connect with TLS, and trust the certificates in this PEM file.
     #[arg(long, value_name = "FILE")]
     ca: Option<String>,
+    /// URL of the cluster's schema registry. With --user, that login goes there too.
+    #[arg(long = "registry", value_name = "URL", value_parser = crate::schema::urls)]
+    registry_url: Option<String>,
 }
 
 impl From<ArgumentError> for CommandError {
@@ -165,9 +168,16 @@ impl Set {
         };
         let mut keys = self.copied.clone().map_or_else(|| self.typed_keys(), Ok)?;
         keys.retain(|key, _| {
-            ["security.protocol", "sasl.", "ssl."]
-                .iter()
-                .any(|it| key.starts_with(it))
+            [
+                "security.protocol",
+                "sasl.",
+                "ssl.",
+                "schema.registry.",
+                "basic.auth.",
+                "bearer.auth.token",
+            ]
+            .iter()
+            .any(|it| key.starts_with(it))
         });
         // The profile must work in any directory.
         for (_, path) in keys
@@ -179,6 +189,14 @@ impl Set {
             *path = absolute.display().to_string();
         }
         keys.insert(SERVERS.into(), servers);
+        if let Some(url) = &self.registry_url {
+            keys.insert(registry::URL.into(), url.clone());
+            keys.extend(
+                self.user
+                    .as_ref()
+                    .map(|_| (registry::SOURCE.into(), "SASL_INHERIT".into())),
+            );
+        }
         command_config::of_keys(&keys).map_err(CommandError::Failed)?;
         Ok(keys)
     }

@@ -38,6 +38,8 @@ pub enum JsonError {
         "headers are {{\"name\": \"value\"}}, [[\"name\", \"value\"]], [{{\"key\": \"name\", \"value\": \"value\"}}] or [\"name\", \"value\"]"
     )]
     Headers,
+    #[error("the {0} was decoded with a schema; encode it again with --{0}-subject")]
+    Decoded(&'static str),
 }
 
 /// Bytes that are not UTF-8.
@@ -52,6 +54,7 @@ struct Binary {
 enum Text<'a> {
     Plain(&'a str),
     Binary(Binary),
+    Decoded(&'a RawValue),
 }
 
 impl Text<'_> {
@@ -68,6 +71,17 @@ impl Text<'_> {
     }
 }
 
+/// The schemas with which a record's key and value were decoded, and why one of them was not.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Schemas {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_schema_id: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_schema_id: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schema_error: Option<String>,
+}
+
 #[derive(Debug, Serialize)]
 struct Printed<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -78,6 +92,8 @@ struct Printed<'a> {
     key: Option<Text<'a>>,
     value: Option<Text<'a>>,
     headers: Vec<(Cow<'a, str>, Option<Text<'a>>)>,
+    #[serde(flatten)]
+    schemas: &'a Schemas,
 }
 
 /// Borrows a record's fields.
@@ -96,14 +112,29 @@ pub fn borrowed(record: &Record) -> Borrowed<'_> {
 
 /// Formats a record as a line, without the line ending. Bytes of a header name that are not UTF-8 become U+FFFD.
 pub fn line_with_topic(topic: Option<&str>, partition: i32, record: &Borrowed) -> String {
+    decoded_line(topic, partition, record, &Schemas::default())
+}
+
+/// Like [`line_with_topic`], but a key or value that was decoded appears as the JSON that it is.
+pub fn decoded_line<'a>(
+    topic: Option<&str>,
+    partition: i32,
+    record: &Borrowed<'a>,
+    schemas: &Schemas,
+) -> String {
+    let text = |bytes: Option<&'a [u8]>, id: Option<i32>| {
+        let json = id.and_then(|_| serde_json::from_slice(bytes?).ok());
+        json.map(Text::Decoded).or_else(|| Text::of(bytes))
+    };
     let headers = record.headers.iter();
     let printed = Printed {
         topic,
         partition,
         offset: record.offset,
         timestamp: record.timestamp,
-        key: Text::of(record.key),
-        value: Text::of(record.value),
+        key: text(record.key, schemas.key_schema_id),
+        value: text(record.value, schemas.value_schema_id),
+        schemas,
         headers: headers
             .map(|(name, value)| (String::from_utf8_lossy(name), Text::of(*value)))
             .collect(),
@@ -159,6 +190,9 @@ struct Object<'a> {
     value_encoding: Encoding,
     key_text: Option<String>,
     value_text: Option<String>,
+    key_schema_id: Option<i32>,
+    value_schema_id: Option<i32>,
+    schema_error: Option<IgnoredAny>,
     #[serde(alias = "ts")]
     timestamp: Option<i64>,
     partition: Option<i32>,
@@ -182,6 +216,19 @@ pub struct Parsed {
     /// Where the record came from, if the line says so. The topic is in JSON.
     pub offset: Option<i64>,
     pub topic: Option<String>,
+    /// For the key and the value.
+    pub schemas: [SchemaOfLine; 2],
+}
+
+/// What a line says about the schema of its key or value.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum SchemaOfLine {
+    #[default]
+    Unnamed,
+    /// It was decoded with the schema of this id.
+    Id(i32),
+    /// It could not be decoded, so the line has its bytes.
+    Undecoded,
 }
 
 impl Parsed {
@@ -193,8 +240,8 @@ impl Parsed {
     }
 }
 
-/// Parses one line.
-pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
+/// Parses one line. A key or value that `has_subject` stays JSON, for its schema.
+pub fn parse(line: &[u8], has_subject: [bool; 2]) -> Result<Parsed, JsonError> {
     let line = std::str::from_utf8(line).map_err(|e| JsonError::NotUtf8 {
         position: e.valid_up_to() + 1,
     })?;
@@ -211,14 +258,30 @@ pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
             JsonError::Fields(error)
         }
     })?;
+    let unnamed = object
+        .schema_error
+        .map_or(SchemaOfLine::Unnamed, |_| SchemaOfLine::Undecoded);
+    let schemas = [object.key_schema_id, object.value_schema_id]
+        .map(|it| it.map_or(unnamed, SchemaOfLine::Id));
+    let json = |text: &str| Bytes::copy_from_slice(text.as_bytes());
+    let part =
+        |nth: usize, raw: Option<&RawValue>, encoding, text| match (has_subject[nth], schemas[nth])
+        {
+            (false, SchemaOfLine::Id(_)) => Err(JsonError::Decoded(["key", "value"][nth])),
+            // This null is what the schema has encoded, and no tombstone.
+            (true, SchemaOfLine::Id(_)) => Ok(Some(json(raw.map_or("null", RawValue::get)))),
+            (true, SchemaOfLine::Unnamed) => Ok(raw.map(|it| json(it.get()))),
+            _ => restored(raw, encoding, text),
+        };
     let record = Record {
-        key: restored(object.key, object.key_encoding, object.key_text)?,
-        value: restored(object.value, object.value_encoding, object.value_text)?,
+        key: part(0, object.key, object.key_encoding, object.key_text)?,
+        value: part(1, object.value, object.value_encoding, object.value_text)?,
         headers: object.headers.map_or(Ok(Vec::new()), headers)?,
         ..Record::default()
     };
     Ok(Parsed {
         record,
+        schemas,
         timestamp: object.timestamp,
         partition: object.partition,
         offset: object
@@ -335,6 +398,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
+        super::parse(line, [false; 2])
+    }
 
     fn part() -> impl Strategy<Value = Option<Bytes>> {
         let text = any::<String>().prop_map(Bytes::from);

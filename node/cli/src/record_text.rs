@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use seedlog_base::logging::escape;
 use seedlog_net::records::Record;
 
-use crate::record_json;
+use crate::record_json::{self, Schemas};
 
 /// The form of records in text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -45,10 +45,25 @@ pub struct Printer<'a> {
 impl Printer<'_> {
     /// Prints one record.
     pub fn print(&self, out: &mut impl Write, partition: i32, record: &Record) -> io::Result<()> {
+        self.print_decoded(out, partition, record, &Schemas::default())
+    }
+
+    /// Prints a record whose key or value may be decoded JSON.
+    pub fn print_decoded(
+        &self,
+        out: &mut impl Write,
+        partition: i32,
+        record: &Record,
+        schemas: &Schemas,
+    ) -> io::Result<()> {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         if self.format == Format::Json {
-            let line =
-                record_json::line_with_topic(self.topic, partition, &record_json::borrowed(record));
+            let line = record_json::decoded_line(
+                self.topic,
+                partition,
+                &record_json::borrowed(record),
+                schemas,
+            );
             return writeln!(
                 out,
                 "{}",

@@ -9,6 +9,7 @@ use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_client::security::Security;
 
+use crate::command_config::registry::RegistryKeys;
 use crate::command_config::{self, CommandConfig};
 use crate::error::CommandError;
 
@@ -74,6 +75,11 @@ impl Target {
     /// How to secure each connection.
     pub fn security(&self) -> Security {
         self.command_config.clone().unwrap_or_default().security
+    }
+
+    /// What the file of `--command-config` says about the schema registry.
+    pub fn registry_keys(&self) -> RegistryKeys {
+        self.command_config.clone().unwrap_or_default().registry
     }
 
     /// Connects, and warns at once if the broker has no controller: the command may fail, or show stale metadata.

@@ -6,12 +6,12 @@ use std::sync::mpsc::Sender;
 
 use bytes::Bytes;
 use rustls::Connection;
-use seedlog_core::api::{Request, Response};
+use seedlog_core::api::{AclOperation, AclResourceType, Request, Response};
 use seedlog_core::contract::peer::{Datagram, Proxied};
 use seedlog_core::contract::{Input, Origin};
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::{AuthorizerMode, DeadLetterConfig};
-use seedlog_core::principal::Principal;
+use seedlog_core::principal::{Identity, Principal};
 use seedlog_core::sasl::Mechanism;
 use tokio::sync::{oneshot, OwnedSemaphorePermit};
 
@@ -87,4 +87,17 @@ pub enum Query {
     Report(SeriesLimits, oneshot::Sender<ShardReport>),
     /// The share groups that name a dead letter topic. A shard without metadata drops the sender.
     DeadLetterConfigs(oneshot::Sender<BTreeMap<String, DeadLetterConfig>>),
+    /// Whether the client has the right on each resource. A shard without metadata drops the sender.
+    Rights(Box<RightsQuery>, oneshot::Sender<Vec<bool>>),
+}
+
+/// Asks the core's authorizer on behalf of an API that Kafka's protocol lacks.
+#[derive(Debug)]
+pub struct RightsQuery {
+    pub identity: Identity,
+    pub operation: AclOperation,
+    pub resource: AclResourceType,
+    pub names: Vec<String>,
+    /// The name of the API under which the audit log records a denial. `None` only filters a listing.
+    pub audited_as: Option<&'static str>,
 }

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::connections::Connections;
 use crate::metrics::cluster::ClusterMetrics;
+use crate::metrics::registry::RegistryMetrics;
 use crate::metrics::security::SecurityMetrics;
 use crate::space::DiskSpace;
 
@@ -44,6 +45,7 @@ pub struct Status {
     pub cluster: ClusterMetrics,
     /// The metrics of certificates, logins and ACLs.
     pub security: Arc<SecurityMetrics>,
+    pub registry: RegistryMetrics,
     /// The size and free space of the data directory's file system.
     pub space: DiskSpace,
     /// The number of shards that are out of space.

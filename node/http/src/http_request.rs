@@ -23,8 +23,10 @@ use tokio::time::{sleep_until, timeout, Instant};
 
 use super::client::Client;
 use super::error::ApiError;
+use super::format::{Format, MEDIA_TYPES};
 use super::login::LoginSession;
 use super::memory::{Charge, Pool, UserLocks};
+use super::registry::{RecordDecoder, Registry, RegistryClient};
 use super::reply::{self, Reply};
 use super::workers;
 use super::{body, json};
@@ -95,36 +97,6 @@ impl Limits {
     }
 }
 
-/// How keys and values appear in JSON.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
-#[serde(try_from = "String")]
-pub enum Format {
-    Json,
-    Binary,
-    Text,
-}
-
-impl FromStr for Format {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Format, Self::Err> {
-        match text {
-            "json" => Ok(Format::Json),
-            "binary" => Ok(Format::Binary),
-            "text" => Ok(Format::Text),
-            _ => Err("format must be json, binary or text"),
-        }
-    }
-}
-
-impl TryFrom<String> for Format {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Format, Self::Error> {
-        text.to_ascii_lowercase().parse()
-    }
-}
-
 /// An isolation level by its name in Kafka.
 pub struct IsolationLevel(pub Isolation);
 
@@ -136,9 +108,6 @@ impl FromStr for IsolationLevel {
     }
 }
 
-pub const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
-pub const BINARY_V2: &str = "application/vnd.kafka.binary.v2+json";
-pub const TEXT_V2: &str = "application/vnd.kafka.text.v2+json";
 pub const V2: &str = "application/vnd.kafka.v2+json";
 
 /// A header's value. One that is not ASCII counts as a question mark, which no check accepts.
@@ -166,6 +135,8 @@ pub struct HttpRequest {
     pub has_verbatim_keys: bool,
     /// The listener's option `admin`.
     pub has_admin: bool,
+    /// Set if the listener has the option `registry`.
+    pub registry: Option<Rc<Registry>>,
 }
 
 impl HttpRequest {
@@ -251,31 +222,47 @@ impl HttpRequest {
         Ok(self.parameter(name, "a number")?.filter(|it| *it >= 0))
     }
 
+    /// The schema registry, for a request that needs it.
+    pub fn registry(&self) -> Result<RegistryClient, ApiError> {
+        let why = "this needs the schema registry, so the listener needs the option registry";
+        let registry = self
+            .registry
+            .clone()
+            .ok_or_else(|| ApiError::invalid(why))?;
+        Ok(RegistryClient::new(registry, self.client.clone()))
+    }
+
     /// The format that `Accept` asks for, if it names one.
     pub fn accepted_format(&self) -> Result<Option<Format>, ApiError> {
         let accept = self.header(ACCEPT).unwrap_or_default();
-        match (accept.contains(JSON_V2), accept.contains(BINARY_V2)) {
-            (true, false) => Ok(Some(Format::Json)),
-            (false, true) => Ok(Some(Format::Binary)),
-            (false, false) if accept.contains(TEXT_V2) => Ok(Some(Format::Text)),
-            (false, false)
-                if ["avro", "protobuf", "jsonschema"]
-                    .iter()
-                    .any(|it| accept.contains(it)) =>
-            {
-                Err(ApiError::new(
-                    ApiError::WRONG_FORMAT,
-                    "Seedlog has no schema registry; use the format json, binary or text",
-                ))
-            }
-            _ => Ok(None),
+        let mut named = MEDIA_TYPES
+            .into_iter()
+            .filter(|it| accept.contains(it.0))
+            .map(|it| it.1);
+        match (named.next(), named.next()) {
+            (Some(Format::Json), Some(Format::Binary)) => Ok(None),
+            (Some(it), _) if it.style().is_some() && self.registry.is_none() => Err(ApiError::new(
+                ApiError::WRONG_FORMAT,
+                "the listener lacks the option registry; use the format json, binary or text",
+            )),
+            (first, _) => Ok(first),
         }
     }
 
     /// The format of a reader without a consumer instance.
     pub fn format(&self) -> Result<Format, ApiError> {
-        let named = self.parameter("format", "json, binary or text")?;
+        let named = self.parameter("format", Format::NAMES)?;
         Ok(named.or(self.accepted_format()?).unwrap_or(Format::Json))
+    }
+
+    /// What decodes the records for a reader in this format, if it has schemas.
+    pub fn decoder(&self, format: Format) -> Result<Option<RecordDecoder>, ApiError> {
+        let style = format
+            .style()
+            .filter(|_| format != Format::BinaryDecoded || self.registry.is_some());
+        style
+            .map(|style| Ok(RecordDecoder::new(self.registry()?, style)))
+            .transpose()
     }
 
     /// `Content-Type` in lower case, without its parameters.
@@ -290,14 +277,24 @@ impl HttpRequest {
 
     /// The format of the body. A form cannot send any of these types, so a foreign page must ask first.
     pub fn content_format(&self) -> Result<Format, ApiError> {
-        let advice = match &self.media_type()[..] {
-            reply::JSON | JSON_V2 => return Ok(Format::Json),
-            BINARY_V2 | V2 | "application/vnd.kafka+json" => return Ok(Format::Binary),
-            TEXT_V2 => return Ok(Format::Text),
+        let media_type = self.media_type();
+        let mut known = MEDIA_TYPES
+            .into_iter()
+            .filter(|it| it.1.style().is_none() || self.registry.is_some());
+        if let Some((_, format)) = known.find(|it| it.0 == media_type) {
+            return Ok(format);
+        }
+        let advice = match &media_type[..] {
+            reply::JSON => return Ok(Format::Json),
+            V2 | "application/vnd.kafka+json" => return Ok(Format::Binary),
+            _ if MEDIA_TYPES.iter().any(|it| it.0 == media_type) => {
+                "a format with schemas needs the listener's option registry"
+            }
             "application/x-ndjson" | "application/jsonl" => json::SEVERAL_OBJECTS,
             _ => "the body is JSON in each of them",
         };
-        let types = format!("{}, {JSON_V2}, {BINARY_V2} or {TEXT_V2}", reply::JSON);
+        let [json, binary, text, ..] = MEDIA_TYPES.map(|it| it.0);
+        let types = format!("{}, {json}, {binary} or {text}", reply::JSON);
         Err(ApiError::new(
             415,
             format!("Content-Type must be {types}; {advice}"),

@@ -9,11 +9,13 @@
 #![allow(missing_docs, reason = "the crate offers no API")]
 
 mod admin;
+mod batches;
 mod body;
 mod client;
 mod console;
 mod consumers;
 mod error;
+mod format;
 mod guard;
 mod http_request;
 mod json;
@@ -28,11 +30,13 @@ mod produce;
 mod queues;
 mod reader;
 mod records;
+mod registry;
 mod reply;
 mod routes;
 mod scalars;
 mod search;
 pub mod server;
+mod shown;
 mod socket;
 mod tail;
 mod topics;

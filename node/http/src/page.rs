@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use base64::prelude::{Engine, BASE64_STANDARD};
 use seedlog_client::filter::Filter;
-use seedlog_net::records::Borrowed;
 use serde_json::value::RawValue;
 
-use super::http_request::Format;
+use super::format::Format;
 use super::json;
+use super::shown::Shown;
 
 /// The default of `max_bytes`.
 pub const BYTES: usize = 1 << 20;
@@ -36,6 +36,7 @@ impl Framing {
 }
 
 /// Some records. The first one is taken whatever its size, so that no record blocks a reader.
+#[derive(Clone)]
 pub struct Page {
     out: Vec<u8>,
     format: Format,
@@ -51,23 +52,15 @@ pub struct Page {
     pub work: Duration,
 }
 
-/// The size of a record's key, value and headers. Each field has at least one byte for its length.
-pub fn record_bytes(record: &Borrowed) -> usize {
-    let headers = record.headers.iter();
-    let headers = headers.flat_map(|(name, value)| [Some(*name), *value]);
-    let fields = [record.key, record.value].into_iter().chain(headers);
-    fields.map(|it| 1 + it.map_or(0, <[u8]>::len)).sum()
-}
-
 /// One record as a JSON object on one line.
-pub fn encode(format: Format, topic: &str, index: i32, record: &Borrowed) -> Vec<u8> {
+pub fn encode(format: Format, topic: &str, index: i32, record: &Shown) -> Vec<u8> {
     let mut page = Page::new(format, Framing::Array, 0, 0);
     page.put_record(topic, index, record);
     page.out
 }
 
 /// [`encode`] with the further fields that let `seedlog produce` restore the bytes of the key and the value.
-pub fn encode_for_import(format: Format, topic: &str, index: i32, record: &Borrowed) -> Vec<u8> {
+pub fn encode_for_import(format: Format, topic: &str, index: i32, record: &Shown) -> Vec<u8> {
     let mut page = Page::new(format, Framing::Array, 0, 0);
     page.is_for_import = true;
     page.put_record(topic, index, record);
@@ -146,7 +139,9 @@ impl Page {
     /// Except in the format binary, bytes that do not appear as JSON come with a field that names their encoding.
     fn put_field(&mut self, name: &str, bytes: Option<&[u8]>) {
         [",\"", name, "\":"].iter().for_each(|it| self.put(it));
-        let (Format::Json | Format::Text, Some(bytes)) = (self.format, bytes) else {
+        let Some(bytes) =
+            bytes.filter(|_| !matches!(self.format, Format::Binary | Format::BinaryDecoded))
+        else {
             self.put_base64(bytes);
             if self.is_for_import && bytes.is_some() {
                 self.put_encoding(name, "base64");
@@ -155,7 +150,7 @@ impl Page {
         };
         let text = std::str::from_utf8(bytes).ok();
         let raw = text
-            .filter(|_| self.format == Format::Json)
+            .filter(|_| self.format != Format::Text)
             .and_then(|it| serde_json::from_str::<&RawValue>(it).ok());
         let encoding = match (raw.and_then(|it| json::compact(it.get())), text) {
             (Some(json), text) => {
@@ -188,9 +183,10 @@ impl Page {
     }
 
     /// Adds a record. Returns false if it does not fit.
-    pub fn add(&mut self, topic: &str, index: i32, record: &Borrowed) -> bool {
+    pub fn add(&mut self, topic: &str, index: i32, shown: &Shown) -> bool {
+        let record = &shown.record;
         if !self.is_full() && self.filter.as_ref().is_some_and(|it| !it.matches(record)) {
-            self.skipped_bytes += record_bytes(record);
+            self.skipped_bytes += shown.stored_bytes;
             return true;
         }
         let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
@@ -206,11 +202,49 @@ impl Page {
             (Framing::Events, true) => "data: ",
             (Framing::Events, false) => "\n\ndata: ",
         });
-        self.put_record(topic, index, record);
+        self.put_record(topic, index, shown);
         true
     }
 
-    fn put_record(&mut self, topic: &str, index: i32, record: &Borrowed) {
+    /// Writes the key and the value. What was decoded is compact JSON already.
+    fn put_parts(&mut self, shown: &Shown) {
+        let mut errors = Vec::new();
+        for (nth, (name, bytes)) in [("key", shown.record.key), ("value", shown.record.value)]
+            .into_iter()
+            .enumerate()
+        {
+            let Some(Ok(id)) = shown.schemas[nth] else {
+                self.put_field(name, bytes);
+                errors.extend(
+                    shown.schemas[nth]
+                        .and_then(Result::err)
+                        .map(|why| format!("{name}: {why}")),
+                );
+                continue;
+            };
+            let json = bytes.unwrap_or_default();
+            if self.format == Format::BinaryDecoded {
+                self.put_field(name, shown.stored[nth]);
+                [",\"", name, "_decoded\":"]
+                    .iter()
+                    .for_each(|it| self.put(it));
+                self.put_string(&String::from_utf8_lossy(json));
+            } else {
+                [",\"", name, "\":"].iter().for_each(|it| self.put(it));
+                self.out.extend_from_slice(json);
+            }
+            [",\"", name, "_schema_id\":", itoa::Buffer::new().format(id)]
+                .iter()
+                .for_each(|it| self.put(it));
+        }
+        if !errors.is_empty() {
+            self.put(",\"schema_error\":");
+            self.put_string(&errors.join("; "));
+        }
+    }
+
+    fn put_record(&mut self, topic: &str, index: i32, shown: &Shown) {
+        let record = &shown.record;
         self.put("{\"topic\":");
         self.put_string(topic);
         let numbers = [
@@ -222,8 +256,7 @@ impl Page {
             self.put(name);
             self.put(itoa::Buffer::new().format(number));
         }
-        self.put_field("key", record.key);
-        self.put_field("value", record.value);
+        self.put_parts(shown);
         for (nth, (name, value)) in record.headers.iter().enumerate() {
             self.put(if nth == 0 {
                 ",\"headers\":[{\"name\":"
@@ -233,7 +266,7 @@ impl Page {
             self.put_string(&String::from_utf8_lossy(name));
             match self.format {
                 Format::Text => self.put_field("value", *value),
-                Format::Json | Format::Binary => {
+                _ => {
                     self.put(",\"value\":");
                     self.put_base64(*value);
                 }
@@ -265,13 +298,13 @@ mod tests {
     #[test]
     fn a_page_ends_when_its_filter_has_skipped_too_much() {
         let value = vec![b'x'; SKIPPED_BYTES_MAX / 2];
-        let record = Borrowed {
+        let record = Shown::from(seedlog_net::records::Borrowed {
             offset: 0,
             timestamp: 0,
             key: None,
             value: Some(&value),
             headers: Vec::new(),
-        };
+        });
         let mut page = Page::new(Format::Text, Framing::Events, BYTES, usize::MAX);
         page.filter = Some(Arc::new("key = a".parse().unwrap()));
         assert_eq!(

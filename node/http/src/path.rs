@@ -1,6 +1,9 @@
 //! Parses a path into its route. `openapi.json` describes the same routes.
 
+use seedlog_base::config::http::HttpOptions;
 use seedlog_net::consumer::{EARLIEST, LATEST};
+
+use super::registry::path::RegistryPath;
 
 const GET: &[&str] = &["GET", "HEAD"];
 const POST: &[&str] = &["POST"];
@@ -47,6 +50,7 @@ pub enum Route<'a> {
     },
     /// Acknowledges records of this share group.
     Acknowledge(&'a str),
+    Registry(RegistryPath<'a>),
 }
 
 /// A resource of `admin/`. A text is a topic's name.
@@ -147,7 +151,16 @@ impl<'a> Admin<'a> {
 
 impl<'a> Route<'a> {
     /// Parses the decoded segments of a path. Returns `None` if there is no such route.
-    pub fn parse(path: &'a [&'a str], has_console: bool) -> Option<Route<'a>> {
+    pub fn parse(path: &'a [&'a str], options: &HttpOptions) -> Option<Route<'a>> {
+        let of_registry = RegistryPath::parse(path).filter(|_| options.has_registry);
+        let is_served =
+            |it: &Route| !options.is_registry_only || matches!(it, Route::Root | Route::Health);
+        of_registry
+            .map(Route::Registry)
+            .or_else(|| Route::of_api(path, options.has_console).filter(is_served))
+    }
+
+    fn of_api(path: &'a [&'a str], has_console: bool) -> Option<Route<'a>> {
         Some(match *path {
             [] => Route::Root,
             ["openapi.json"] => Route::OpenApi,
@@ -214,6 +227,7 @@ impl<'a> Route<'a> {
             Route::Receive { .. } | Route::Acknowledge(_) => POST,
             Route::ConsoleToken => &["POST", "DELETE"],
             Route::Admin { resource, .. } => resource.methods(),
+            Route::Registry(it) => it.methods(),
             Route::Instance(it) => match it.resource {
                 Resource::Instance => &["DELETE"],
                 Resource::Subscription => &["GET", "HEAD", "POST", "DELETE"],

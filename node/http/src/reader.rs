@@ -15,11 +15,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::QuotaKind;
-use seedlog_core::work::plain;
-use seedlog_net::consumer::{
-    self, topic_ref, Isolation, Offsets, ReadError, ReadLimits, TopicPartition,
-};
-use seedlog_net::records::Borrowed;
+use seedlog_net::consumer::{self, topic_ref, Isolation, Offsets, TopicPartition};
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, sleep_until, Instant};
@@ -28,18 +24,13 @@ use super::client::{Client, BACKOFF};
 use super::error::{check, ApiError};
 use super::http_request::Limits;
 use super::page::Page;
+use super::registry::{read_decoded, Decoding, RecordDecoder};
 use super::workers;
 
 /// A reader reads again this long after a change of the metadata. By then the leaders usually have it too.
 pub const RECHECK: Duration = Duration::from_secs(1);
 /// The longest wait at a leader. A reader notices a lost response no later.
 const WAIT_MAX: Duration = Duration::from_secs(15);
-pub const READ_LIMITS: ReadLimits = ReadLimits {
-    decompress: |attributes, records| plain(attributes, records, 8 << 20).ok(),
-    // Headers grow many times over in JSON.
-    headers_max: 10_000,
-    header_name_bytes_max: 1 << 20,
-};
 
 /// The positions in the partitions of one leader, by topic and index.
 type Share = BTreeMap<String, Vec<(i32, i64)>>;
@@ -119,62 +110,19 @@ fn scramble(turn: usize) -> usize {
     ((turn as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize
 }
 
-/// Adds a partition's records from `position` on to the page, and moves the position past them.
-async fn decode(
-    partition: TopicPartition,
-    fetched: PartitionFetched,
-    position: &mut i64,
-    page: &mut Page,
-    limits: &Limits,
-) -> Result<(), ApiError> {
-    let Ok(permit) = limits.encoders.clone().try_acquire_owned() else {
-        return add_records(&partition, &fetched, position, page);
-    };
-    let mut next = *position;
-    let mut filled = page.take();
-    let job = workers::run(fetched.bytes(), move || {
-        let result = add_records(&partition, &fetched, &mut next, &mut filled);
-        (next, filled, result, permit)
-    });
-    let result;
-    (*position, *page, result, _) = job.await;
-    result
-}
-
 fn add_records(
     partition: &TopicPartition,
     fetched: &PartitionFetched,
     position: &mut i64,
     page: &mut Page,
+    decoding: Option<Decoding>,
 ) -> Result<(), ApiError> {
     let began = Instant::now();
-    let result = read_records(partition, fetched, position, |record| {
+    let result = read_decoded(partition, fetched, position, decoding, |record| {
         page.add(&partition.topic, partition.index, &record)
     });
     page.work += began.elapsed();
     result
-}
-
-/// Passes the records from `position` on to `deliver` until it refuses one, and moves the position past the others.
-pub fn read_records(
-    partition: &TopicPartition,
-    fetched: &PartitionFetched,
-    position: &mut i64,
-    mut deliver: impl FnMut(Borrowed) -> bool,
-) -> Result<(), ApiError> {
-    let read =
-        consumer::read_partition(fetched, position, READ_LIMITS, |record, _| deliver(record));
-    read.map_err(|error| unreadable(partition, *position, error))
-}
-
-/// The error for a batch that cannot be decoded.
-pub fn unreadable(partition: &TopicPartition, offset: i64, error: ReadError) -> ApiError {
-    let why = match error {
-        ReadError::Malformed(why) => why,
-        ReadError::Decompression { .. } => "it expands to more than 8 MiB; use a Kafka client",
-    };
-    let message = format!("{partition}: cannot read the batch at offset {offset}: {why}");
-    ApiError::new(ApiError::PERMANENT, message)
 }
 
 impl Reader {
@@ -186,6 +134,39 @@ impl Reader {
             opened_at: Instant::now(),
             read_at: Cell::new(Instant::now()),
         }
+    }
+
+    /// Adds a partition's records from `position` on to the page, and moves the position past them.
+    async fn fill(
+        &self,
+        page: &mut Page,
+        partition: TopicPartition,
+        fetched: PartitionFetched,
+        position: &mut i64,
+        decoder: Option<&RecordDecoder>,
+    ) -> Result<(), ApiError> {
+        let decoder = decoder.filter(|_| fetched.bytes() > 0);
+        let permit = self.limits.encoders.clone().try_acquire_owned();
+        if permit.is_err() && decoder.is_none() {
+            return add_records(&partition, &fetched, position, page, None);
+        }
+        // A job with schemas may fail before it begins, and must not take the page's records with it.
+        let mut filled = if decoder.is_some() {
+            page.clone()
+        } else {
+            page.take()
+        };
+        let (mut next, source) = (*position, (partition.clone(), fetched.clone()));
+        let add = move |decoding: Option<Decoding>| {
+            let result = add_records(&source.0, &source.1, &mut next, &mut filled, decoding);
+            (next, filled, result, permit)
+        };
+        let (next, filled, result, _) = match decoder {
+            Some(it) => it.run(&partition, &fetched, *position, add).await?,
+            None => workers::run(fetched.bytes(), || add(None)).await,
+        };
+        (*position, *page) = (next, filled);
+        result
     }
 
     async fn by_leader(
@@ -213,6 +194,7 @@ impl Reader {
         client: &Client,
         positions: &mut Offsets,
         page: &mut Page,
+        decoder: Option<&RecordDecoder>,
     ) -> Result<Obstacles, ApiError> {
         client.check_quota(QuotaKind::Fetch)?;
         let (mut obstacles, turn) = (Obstacles::default(), self.turn.replace(self.turn.get() + 1));
@@ -256,8 +238,8 @@ impl Reader {
                     } else if let Some(position) =
                         positions.get_mut(&key).filter(|_| !page.is_full())
                     {
-                        let decoded = decode(key, part, position, page, &self.limits).await;
-                        obstacles.lasting = decoded.err().or(obstacles.lasting);
+                        let filled = self.fill(page, key, part, position, decoder).await;
+                        obstacles.lasting = filled.err().or(obstacles.lasting);
                     }
                 }
             }

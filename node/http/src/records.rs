@@ -7,7 +7,8 @@ use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
 use tokio::time::Instant;
 
 use super::error::ApiError;
-use super::http_request::{Format, HttpRequest};
+use super::format::Format;
+use super::http_request::HttpRequest;
 use super::page::{self, Framing, Page};
 use super::reader::Reader;
 use super::reply::Reply;
@@ -38,7 +39,8 @@ pub fn page(http: &HttpRequest, format: Format) -> Result<Page, ApiError> {
 pub async fn read(mut http: HttpRequest, topic: &str, index: i32) -> Result<Reply, ApiError> {
     http.client.isolation = http.isolation()?;
     let http = &http;
-    let (client, deadline, mut page) = (&http.client, deadline(http)?, page(http, http.format()?)?);
+    let (client, deadline, format) = (&http.client, deadline(http)?, http.format()?);
+    let (mut page, decoder) = (page(http, format)?, http.decoder(format)?);
     let (offset, timestamp) = (http.number("offset")?, http.number("timestamp")?);
     client.partition(topic, index).await?;
     let at = async |time| (client.offset(topic, index, time).await).map(|it| it.unwrap_or(0));
@@ -52,7 +54,9 @@ pub async fn read(mut http: HttpRequest, topic: &str, index: i32) -> Result<Repl
     let mut stream = None;
     loop {
         let before = positions.clone();
-        let obstacles = reader.read(client, &mut positions, &mut page).await?;
+        let obstacles = reader
+            .read(client, &mut positions, &mut page, decoder.as_ref())
+            .await?;
         if !page.is_empty() {
             return http.encoded(page.finish());
         }

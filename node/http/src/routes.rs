@@ -24,12 +24,14 @@ use super::client::Client;
 use super::console::{self, Console};
 use super::consumers::Consumers;
 use super::error::ApiError;
-use super::http_request::{header, HttpRequest, Limits, BINARY_V2, JSON_V2, TEXT_V2, V2};
+use super::format::MEDIA_TYPES;
+use super::http_request::{header, HttpRequest, Limits, V2};
 use super::login::{self, LoginSession, Logins};
 use super::memory::Charge;
 use super::path::{PartitionPath, Route};
 use super::produce::{self, Producer};
 use super::queues::{self, Memberships};
+use super::registry::{self, Registry};
 use super::reply::{self, Reply};
 use super::{admin, guard, records, search, tail, topics};
 use seedlog_handle::brokers::Brokers;
@@ -62,6 +64,7 @@ pub struct Router {
     consumers: Consumers,
     memberships: Memberships,
     console: Console,
+    registry: Rc<Registry>,
 }
 
 fn segments(head: &Parts) -> Result<Vec<String>, ApiError> {
@@ -84,14 +87,17 @@ fn segments(head: &Parts) -> Result<Vec<String>, ApiError> {
         .map_err(|_| ApiError::new(400, "the path is not UTF-8"))
 }
 
+fn no_route(options: &HttpOptions) -> ApiError {
+    let advice = if options.is_registry_only {
+        "this listener serves only the schema registry"
+    } else {
+        "/openapi.json lists them"
+    };
+    ApiError::new(404, format!("there is no such route; {advice}"))
+}
+
 /// The response to a path without this method.
-fn no_route(allowed: &[&str]) -> Reply {
-    if allowed.is_empty() {
-        return reply::error(&ApiError::new(
-            404,
-            "there is no such route; /openapi.json lists them",
-        ));
-    }
+fn no_method(allowed: &[&str]) -> Reply {
     let list = allowed.join(", ");
     let mut reply = reply::error(&ApiError::new(405, format!("this path takes only {list}")));
     reply
@@ -138,7 +144,18 @@ impl Router {
             .iter()
             .fold(0, |all, byte| all << 8 | u64::from(*byte));
         let brokers = Rc::new(Brokers::new(handle, first_token));
+        let has_registry = listeners
+            .iter()
+            .flat_map(|it| &it.http)
+            .any(|it| it.has_registry);
+        brokers
+            .handle()
+            .status
+            .registry
+            .is_served
+            .store(has_registry, Relaxed);
         Router {
+            registry: Rc::new(Registry::new(brokers.clone())),
             listeners,
             limits: Rc::new(Limits::within(memory_limit)),
             logins: Rc::new(Logins::new(brokers.clone(), &seed[8..])),
@@ -172,9 +189,11 @@ impl Router {
             head.method == Method::OPTIONS,
         );
         let accept = header(&head.headers, ACCEPT).unwrap_or_default();
-        let media_type = [JSON_V2, BINARY_V2, TEXT_V2, V2]
+        let media_type = (MEDIA_TYPES
+            .map(|it| it.0)
             .into_iter()
-            .find(|it| accept.contains(it));
+            .chain([V2, registry::MEDIA_TYPE]))
+        .find(|it| accept.contains(it));
         // A browser would ask for a password, and then send it with the requests of any page.
         let is_from_browser =
             head.headers.contains_key("sec-fetch-mode") || head.uri.path().starts_with("/ui/");
@@ -217,11 +236,9 @@ impl Router {
         }
         let segments = segments(&head)?;
         let path = Vec::from_iter(segments.iter().map(String::as_str));
-        let Some(route) = Route::parse(&path, options.has_console) else {
-            return Ok(no_route(&[]));
-        };
+        let route = Route::parse(&path, options).ok_or_else(|| no_route(options))?;
         if !route.methods().contains(&head.method.as_str()) {
-            return Ok(no_route(route.methods()));
+            return Ok(no_method(route.methods()));
         }
         if matches!(route, Route::Admin { .. }) && !head.method.is_safe() {
             guard::check_admin(listener, options, host, &head)?;
@@ -239,6 +256,7 @@ impl Router {
                     base_url,
                     has_verbatim_keys: options.has_verbatim_keys,
                     has_admin: options.has_admin,
+                    registry: options.has_registry.then(|| self.registry.clone()),
                     head,
                     body,
                     charge: Charge::default(),
@@ -356,6 +374,7 @@ impl Router {
             }
             Route::Acknowledge(group) => Box::pin(queues::acknowledge(http, group)).await,
             Route::ConsoleApi(rest) => Box::pin(self.console.route(&http, rest)).await,
+            Route::Registry(path) => Box::pin(registry::routes::route(http, path)).await,
             Route::Brokers => Box::pin(topics::brokers(&http)).await,
             Route::Producers => Box::pin(produce::new_producer(&http)).await,
             Route::Clusters(id) => topics::clusters(&http, id),
@@ -372,7 +391,9 @@ impl Router {
             Route::PartitionRecords(it) => {
                 Box::pin(records::read(http, it.topic, partition_index(it)?)).await
             }
-            Route::Root | Route::OpenApi | Route::Health | Route::ConsoleFile => Ok(no_route(&[])),
+            Route::Root | Route::OpenApi | Route::Health | Route::ConsoleFile => {
+                Err(no_route(&HttpOptions::default()))
+            }
         }
     }
 }

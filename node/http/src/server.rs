@@ -34,6 +34,8 @@ use super::{reply, workers};
 
 /// The descriptors of the thread's runtime. Its connections count under `max.connections`.
 pub const DESCRIPTORS: u64 = 4;
+/// The pipes to the registry's two child processes, and those of one that starts.
+pub const REGISTRY_DESCRIPTORS: u64 = 8;
 const CONNECTIONS_MAX: usize = 4_096;
 /// The most bytes of a request's head, and of each of a connection's buffers.
 const BUFFER_BYTES: usize = 16 << 10;

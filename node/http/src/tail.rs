@@ -21,10 +21,12 @@ use tokio::time::{sleep, Instant};
 
 use super::client::Client;
 use super::error::ApiError;
-use super::http_request::{Format, HttpRequest, Limits};
+use super::format::Format;
+use super::http_request::{HttpRequest, Limits};
 use super::login::LoginSession;
 use super::page::{self, Framing, Page};
 use super::reader::Reader;
+use super::registry::RecordDecoder;
 use super::reply::{self, Reply};
 use super::topics::chosen;
 
@@ -47,6 +49,7 @@ struct Tail {
     /// The client has named no partitions, so it also gets those that are added.
     has_all: bool,
     format: Format,
+    decoder: Option<RecordDecoder>,
     filter: Option<Arc<Filter>>,
     positions: Offsets,
 }
@@ -131,6 +134,7 @@ pub async fn open(mut http: HttpRequest, topic: &str) -> Result<Reply, ApiError>
     offsets.extend(http.client.offsets(topic, &others, time).await?);
 
     let mut tail = Tail {
+        decoder: http.decoder(format)?,
         reader: Reader::new(http.limits.clone()),
         positions: offsets
             .into_iter()
@@ -222,7 +226,12 @@ impl Tail {
         page.filter = self.filter.clone();
         let obstacles = self
             .reader
-            .read(&self.client, &mut self.positions, &mut page)
+            .read(
+                &self.client,
+                &mut self.positions,
+                &mut page,
+                self.decoder.as_ref(),
+            )
             .await?;
         obstacles.lasting.map_or(Ok(()), Err)?;
         let mut gaps = String::new();

@@ -12,6 +12,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rustix::io::Errno;
+use seedlog_base::config::http::HttpOptions;
 use seedlog_base::config::listeners::Listener;
 use seedlog_base::logging::rate_limit::RateLimited;
 use seedlog_base::os;
@@ -172,10 +173,10 @@ impl Acceptor {
         self.addresses[0]
     }
 
-    /// The URL of the first HTTP listener.
-    pub fn http_url(&self) -> Option<String> {
+    /// The URL of the first HTTP listener that has these options.
+    pub fn http_url(&self, wanted: fn(&HttpOptions) -> bool) -> Option<String> {
         let mut all = self.listeners.iter().zip(&self.addresses);
-        let (listener, address) = all.find(|it| it.0.http.is_some())?;
+        let (listener, address) = all.find(|it| it.0.http.as_ref().is_some_and(wanted))?;
         let scheme = if listener.has_tls { "https" } else { "http" };
         Some(format!("{scheme}://{address}"))
     }

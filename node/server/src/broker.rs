@@ -72,6 +72,8 @@ pub struct Endpoints {
     pub kafka: SocketAddr,
     /// The URL of its first HTTP listener.
     pub http: Option<String>,
+    /// The URL of its first listener with the schema registry.
+    pub registry: Option<String>,
 }
 
 /// Runs brokers until a signal stops them or one fails. `on_ready` gets their addresses once all of them serve.
@@ -362,9 +364,21 @@ impl Shards {
         acceptor.open(self.handle.status.sockets.load(Relaxed))?;
         self.handle.status.serves.store(true, Relaxed);
         run.ready(acceptor.address());
-        let (kafka, http) = (acceptor.address(), acceptor.http_url());
-        http.iter().for_each(|url| run.http_ready(url));
-        on_ready(Endpoints { kafka, http });
+        let (kafka, http) = (
+            acceptor.address(),
+            acceptor.http_url(|it| !it.is_registry_only),
+        );
+        let registry = acceptor.http_url(|it| it.has_registry);
+        http.iter()
+            .for_each(|url| run.http_ready("http_ready", "HTTP API", url));
+        registry
+            .iter()
+            .for_each(|url| run.http_ready("registry_ready", "schema registry", url));
+        on_ready(Endpoints {
+            kafka,
+            http,
+            registry,
+        });
         lag_watch::start(self.handle.clone(), options.lag_warning, options.label())
             .and_then(|()| crate::dead_letters::start(self.handle.clone(), options.label()))
             .map_err(ServerError::cannot("start a thread"))

@@ -35,6 +35,14 @@ fn open_listeners(options: &Options) -> Vec<String> {
 
 /// Logs the warnings that follow from the flags alone.
 pub fn warn_of_flags(options: &Options) {
+    if options
+        .listeners
+        .iter()
+        .any(|it| it.name == "registry" && it.http.is_none())
+    {
+        let text = "the listener registry speaks Kafka's protocol; add ?registry to serve the schema registry there";
+        warn(options, "registry_off", text);
+    }
     let open = open_listeners(options);
     if !open.is_empty() {
         warn(

@@ -2,30 +2,22 @@
 //!
 //! A thread of its own does this, so that neither the start nor a login waits for the issuer.
 
-use std::error::Error;
-use std::future::poll_fn;
 use std::io;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::body::{Body, Incoming};
-use hyper::header::{ACCEPT, CONNECTION, HOST, USER_AGENT};
-use hyper::{Request, Response, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
+use hyper::header::{ACCEPT, CONNECTION};
+use hyper::{Method, StatusCode};
+use rustls::ClientConfig;
 use seedlog_base::config::jwks::BYTES_MAX;
-use seedlog_base::config::listeners::HostPort;
 use seedlog_base::config::store::{Store, StoreError};
+use seedlog_base::http_client::{read_body, Failure, Url};
 use seedlog_base::logging::line::Line;
 use seedlog_base::security::jwk::{usable_keys, Jwk, ALGORITHMS};
-use seedlog_base::tls::errors::describe_io;
 use seedlog_base::tls::verifier::Verifier;
-use tokio::net::TcpStream;
 use tokio::sync::{watch, Notify};
 use tokio::time::{sleep, sleep_until, timeout, Instant};
-use tokio_rustls::TlsConnector;
 use tracing::Level;
 
 /// The time limit for one download, from the DNS lookup to the last byte.
@@ -36,8 +28,6 @@ const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(60);
 /// The pause after a failure doubles from the minimum to the maximum.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
-
-type Failure = Box<dyn Error>;
 
 /// The flags cannot be used. No message quotes the URL, which may have a password.
 #[derive(Debug, thiserror::Error)]
@@ -51,94 +41,51 @@ pub enum EndpointError {
 /// Where an issuer publishes its keys.
 #[derive(Debug)]
 pub struct Endpoint {
-    url: Uri,
-    address: HostPort,
-    name: ServerName<'static>,
+    url: Url,
     /// The authorities to trust in place of the system's.
     ca_file: Option<PathBuf>,
-}
-
-async fn body_of(response: Response<Incoming>) -> Result<Vec<u8>, Failure> {
-    match response.status() {
-        StatusCode::OK => {}
-        it if it.is_redirection() => {
-            return Err(format!("the status is {it}, and the broker follows no redirect").into())
-        }
-        it => return Err(format!("the status is {it}").into()),
-    }
-    let (mut body, mut bytes) = (response.into_body(), Vec::new());
-    while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
-        bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
-        if bytes.len() > BYTES_MAX {
-            return Err(format!("the response is larger than {} MiB", BYTES_MAX >> 20).into());
-        }
-    }
-    Ok(bytes)
 }
 
 impl Endpoint {
     /// Checks the URL and the trusted certificates, without connecting.
     pub fn new(url: &str, ca_file: Option<PathBuf>) -> Result<Endpoint, EndpointError> {
         let endpoint = Endpoint::parse(url, ca_file).ok_or(EndpointError::Url)?;
-        endpoint.connector()?;
+        endpoint.tls_config()?;
         Ok(endpoint)
     }
 
     fn parse(url: &str, ca_file: Option<PathBuf>) -> Option<Endpoint> {
-        let url = url
-            .parse::<Uri>()
-            .ok()
-            .filter(|it| it.scheme_str() == Some("https"))?;
-        let authority = url.authority().filter(|it| !it.as_str().contains('@'))?;
-        let address = if authority.as_str() == authority.host() {
-            format!("{authority}:443")
-        } else {
-            authority.to_string()
-        };
-        let address = HostPort::parse(&address).ok()?;
-        let name = address.host.clone().try_into().ok()?;
-        Some(Endpoint {
-            url,
-            address,
-            name,
-            ca_file,
-        })
-    }
-
-    /// The URL for the log. The query may have a secret.
-    fn url_without_query(&self) -> String {
-        let authority = self.url.authority().map_or("", |it| it.as_str());
-        format!("https://{authority}{}", self.url.path())
+        let url = Url::parse(url).filter(Url::has_tls)?;
+        Some(Endpoint { url, ca_file })
     }
 
     /// Reads the trusted certificates. Each download does so, because they may have changed.
-    fn connector(&self) -> Result<TlsConnector, StoreError> {
+    fn tls_config(&self) -> Result<Arc<ClientConfig>, StoreError> {
         let trusted = match &self.ca_file {
             Some(path) => Store::read("--oauth-jwks-ca", path)?,
             None => Store::system_roots("--oauth-jwks-ca")?,
         };
         let config = Verifier::new(&trusted)?.into_client().with_no_client_auth();
-        Ok(Arc::new(config).into())
+        Ok(Arc::new(config))
     }
 
     async fn get(&self) -> Result<Vec<u8>, Failure> {
-        let request = Request::get(self.url.path_and_query().map_or("/", |it| it.as_str()))
-            .header(HOST, self.url.authority().map_or("", |it| it.as_str()))
-            .header(ACCEPT, "application/jwk-set+json, application/json")
-            .header(CONNECTION, "close")
-            .header(USER_AGENT, concat!("seedlog/", env!("CARGO_PKG_VERSION")))
-            .body(String::new())?;
-        let tcp = TcpStream::connect((&self.address.host[..], self.address.port)).await?;
-        let tls = self
-            .connector()?
-            .connect(self.name.clone(), tcp)
-            .await
-            .map_err(|it| describe_io(&it))?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(tls)).await?;
-        // The response reports its own errors. Many servers close without TLS's alert, which fails only the connection.
-        let exchange = async move { body_of(sender.send_request(request).await?).await };
-        tokio::join!(exchange, connection).0
+        let request = (self.url.request(
+            Method::GET,
+            self.url.uri.path_and_query().map_or("/", |it| it.as_str()),
+        ))
+        .header(ACCEPT, "application/jwk-set+json, application/json")
+        .header(CONNECTION, "close")
+        .body(String::new())?;
+        let mut connection = self.url.connect(Some(self.tls_config()?)).await?;
+        let response = connection.send(request).await?;
+        match response.status() {
+            StatusCode::OK => read_body(response, BYTES_MAX).await,
+            it if it.is_redirection() => {
+                Err(format!("the status is {it}, and the broker follows no redirect").into())
+            }
+            it => Err(format!("the status is {it}").into()),
+        }
     }
 
     async fn download(&self) -> Result<Vec<Jwk>, Failure> {
@@ -153,7 +100,7 @@ impl Endpoint {
 
     /// Replaces the keys, or keeps them if the download fails. Returns whether it has succeeded.
     async fn refresh(&self, keys: &watch::Sender<Vec<Jwk>>) -> bool {
-        let (url, downloaded) = (self.url_without_query(), self.download().await);
+        let (url, downloaded) = (self.url.without_query(), self.download().await);
         match &downloaded {
             Ok(new) if *new == *keys.borrow() => {}
             Ok(new) => {
@@ -246,7 +193,7 @@ mod tests {
 
     #[test]
     fn only_an_https_url_without_a_password_is_accepted() {
-        let address = |url| Endpoint::parse(url, None).map(|it| it.address.to_string());
+        let address = |url| Endpoint::parse(url, None).map(|it| it.url.address.to_string());
         assert_eq!(
             address("https://a.example/keys?p=1").as_deref(),
             Some("a.example:443")

@@ -172,16 +172,12 @@ impl<'a> Run<'a> {
         .log();
     }
 
-    /// Logs that the broker serves the HTTP API.
-    pub fn http_ready(&self, url: &str) {
-        Line::event(
-            Level::INFO,
-            "http_ready",
-            format!("the HTTP API is at {url}"),
-        )
-        .with("url", url)
-        .of(self.options.label())
-        .log();
+    /// Logs that the broker serves an API over HTTP.
+    pub fn http_ready(&self, event: &str, api: &str, url: &str) {
+        Line::event(Level::INFO, event, format!("the {api} is at {url}"))
+            .with("url", url)
+            .of(self.options.label())
+            .log();
     }
 
     /// Logs that a signal has begun a clean stop.

@@ -92,6 +92,13 @@ impl Options {
         self.listeners.iter().any(|it| it.http.is_some())
     }
 
+    fn has_registry(&self) -> bool {
+        self.listeners
+            .iter()
+            .flat_map(|it| &it.http)
+            .any(|it| it.has_registry)
+    }
+
     /// The membership, if other nodes can reach this one.
     pub fn with_peers(&self) -> Option<&Membership> {
         self.cluster.as_ref().filter(|it| it.listener.is_some())
@@ -128,6 +135,7 @@ impl Options {
             .metrics
             .map_or(0, |_| seedlog_http::metrics::DESCRIPTORS)
             + u64::from(self.has_http()) * seedlog_http::server::DESCRIPTORS
+            + u64::from(self.has_registry()) * seedlog_http::server::REGISTRY_DESCRIPTORS
             + self
                 .with_peers()
                 .map_or(0, |it| peers::descriptors(&it.me, bulk_links));

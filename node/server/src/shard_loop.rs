@@ -360,6 +360,19 @@ impl ShardLoop {
                     .image()
                     .map(|it| writer.send(DeadLetterConfig::all(it))),
             ),
+            Query::Rights(query, caller) if self.shard.image().is_some() => {
+                let (identity, operation, resource) =
+                    (&query.identity, query.operation, query.resource);
+                let decide = |name: &String| match query.audited_as {
+                    Some(api) => {
+                        self.shard
+                            .authorize(now, identity, api, (operation, resource, name), out)
+                    }
+                    None => self.shard.permits(identity, operation, resource, name),
+                };
+                let _ = caller.send(query.names.iter().map(decide).collect());
+            }
+            Query::Rights(..) => {}
             Query::Report(limits, scrape) => {
                 // The scrape may have timed out while the shard stalled.
                 let counters = self

@@ -28,6 +28,7 @@ pub struct Cluster {
     bootstrap: String,
     /// The URL of the control API.
     control: String,
+    registry: String,
 }
 
 /// The verdict on what the clients have done so far. It displays as `seedlog chaos` prints it.
@@ -65,6 +66,7 @@ impl Cluster {
             supervisor,
             bootstrap: String::new(),
             control: String::new(),
+            registry: String::new(),
         };
         let mut line = String::new();
         if let Some(out) = &mut cluster.supervisor.stdout {
@@ -81,12 +83,18 @@ impl Cluster {
             )));
         };
         (cluster.bootstrap, cluster.control) = (bootstrap.into(), control.into());
+        cluster.registry = addresses["registry"].as_str().unwrap_or_default().into();
         Ok(cluster)
     }
 
     /// The value for a client's `bootstrap.servers`.
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
+    }
+
+    /// The value for a serializer's `schema.registry.url`: the URL at each broker, with commas between them.
+    pub fn registry(&self) -> &str {
+        &self.registry
     }
 
     /// Carries out lines of a story, such as `topic orders partitions=3` or `crash leader of orders/0`.

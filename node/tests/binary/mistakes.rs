@@ -29,8 +29,16 @@ records() { seedlog consume "$1" --until-end -o json -b $B | sed 's/"timestamp":
 "#;
 
 /// Variables of the shell, and the addresses in them.
-fn addresses(broker: &Broker) -> [(&'static str, String); 7] {
+fn addresses(broker: &Broker) -> [(&'static str, String); 8] {
+    let registry = broker.banner.split("schema registry: ").nth(1);
     [
+        (
+            "R",
+            registry
+                .and_then(|it| it.lines().next())
+                .expect("printed")
+                .into(),
+        ),
         ("PEER", address(7990)),
         ("B", broker.address.clone()),
         ("WEB", ports::replying("HTTP/1.1 400 Bad Request\r\n\r\n")),
@@ -142,6 +150,11 @@ fn files_and_variables_configure_a_broker_or_are_refused_with_the_cause() {
 #[test]
 fn commands_take_the_habits_of_other_tools() {
     session("habits", piped);
+}
+
+#[test]
+fn commands_manage_schemas_and_write_and_read_records_with_them() {
+    session("schemas", piped);
 }
 
 #[test]

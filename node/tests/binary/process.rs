@@ -46,6 +46,8 @@ pub fn output_of(command: &mut Command) -> Output {
 pub struct Broker {
     pub process: Child,
     pub address: String,
+    /// The lines that follow the address.
+    pub banner: String,
     _watched: Watchdog,
 }
 
@@ -115,6 +117,7 @@ pub fn spawned(command: &mut Command) -> Broker {
     let process = command.stdout(Stdio::piped()).spawn().expect("started");
     Broker {
         address: String::new(),
+        banner: String::new(),
         _watched: watch(&process),
         process,
     }
@@ -124,7 +127,10 @@ pub fn ready(mut broker: Broker) -> Broker {
     let process = &mut broker.process;
     let mut line = String::new();
     let out = process.stdout.as_mut().expect("piped");
-    BufReader::new(out).read_line(&mut line).expect("a line");
+    let mut out = BufReader::new(out);
+    out.read_line(&mut line).expect("a line");
+    // The broker writes its banner at once.
+    broker.banner = String::from_utf8_lossy(out.buffer()).into();
     let address = line
         .strip_prefix("seedlog is ready on ")
         .and_then(|rest| rest.split(',').next());

@@ -3,7 +3,7 @@
 use crate::repository::{assert_none, files, samples, words, File};
 
 const FOLDER: &str = "node/http/src/console/assets/";
-const BYTES_MAX: usize = 150 << 10;
+const BYTES_MAX: usize = 160 << 10;
 const BANNED: [&str; 7] = [
     "innerHTML",
     "outerHTML",

@@ -7,7 +7,7 @@ use crate::batch::Marker;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
-use crate::image::{is_internal, Image, Topic};
+use crate::image::{is_internal, Image, Topic, SCHEMAS_TOPIC};
 use crate::metadata::shard_of;
 
 fn partition_of(id: Uuid, topic: &Topic, index: i32) -> Result<PartitionId, ErrorCode> {
@@ -92,8 +92,8 @@ fn aborts(request: WriteTxnMarkersRequest) -> Topics {
 }
 
 /// Returns the response under construction, and the parts to send to shards. Partitions that are unknown or refused
-/// already have their error in the response.
-pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
+/// already have their error in the response. `is_own` marks a Produce of the broker itself.
+pub fn split(image: &Image, request: Request, is_own: bool) -> (PartialResponse, Parts) {
     let options = RequestOptions::of(&request);
     let mut partial = PartialResponse::new(&request);
     let Some((api, topics)) = partition_requests(request) else {
@@ -111,7 +111,8 @@ pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
     for (at, (mut topic, parts)) in topics.into_iter().enumerate() {
         let count = parts.len();
         let known = image.resolve(&topic, options.by_id);
-        let internal = known.is_ok_and(|(_, it)| is_internal(it.name()));
+        let internal = known
+            .is_ok_and(|(_, it)| is_internal(it.name()) && !(is_own && it.name() == SCHEMAS_TOPIC));
         for (nth, (index, part)) in parts.into_iter().enumerate() {
             let slot = partial.slots.len() as u32;
             partial.slots.push((index, None));

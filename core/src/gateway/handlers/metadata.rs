@@ -8,7 +8,8 @@ use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::{
-    is_internal, Image, LISTED_CONFIGS, OFFSETS_TOPIC, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
+    is_internal, is_reserved, Image, LISTED_CONFIGS, OFFSETS_TOPIC, TRANSACTIONS_SINCE,
+    TRANSACTIONS_TOPIC,
 };
 use crate::metadata::{decide_name, ADDED_MAX, DESCRIBED_BYTES};
 use crate::turn::Turn;
@@ -67,6 +68,7 @@ impl<'a> Cluster<'a> {
             .iter()
             .map(WantedTopic::name)
             .filter(|name| !self.image.names().contains_key(*name) && decide_name(name).is_ok())
+            .filter(|name| !is_reserved(name))
             .map(str::to_string)
             .collect();
         names.sort();

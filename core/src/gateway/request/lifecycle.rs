@@ -147,7 +147,13 @@ impl Gateway {
             _ => (false, None),
         };
         let produced = producer_and_batches(&request);
-        let (partial, parts) = split(turn.image, request);
+        let is_broker = |conn| {
+            self.conns.get(conn).is_some_and(|it| {
+                it.login.identity().principal == crate::principal::Principal::BROKER
+            })
+        };
+        let is_own = in_flight.produce && is_broker(&in_flight.conn);
+        let (partial, parts) = split(turn.image, request, is_own);
         if let Some((producer_id, _)) = produced.filter(|(_, batches)| parts.len() < *batches) {
             turn.broadcast(&ShardMessage::Misdirected(producer_id));
         }

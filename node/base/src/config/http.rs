@@ -9,6 +9,10 @@ pub struct HttpOptions {
     pub has_console: bool,
     /// Whether it serves the routes that change topics, groups, transactions, users, ACLs and quotas.
     pub has_admin: bool,
+    /// Whether it serves the schema registry, and decodes and encodes records with its schemas.
+    pub has_registry: bool,
+    /// Whether it serves nothing else, because it lacks the option `http`.
+    pub is_registry_only: bool,
     /// The origins whose pages may call it, in lower case, or `*`.
     pub origins: Vec<String>,
     /// Further names under which clients may reach it, in lower case.
@@ -54,6 +58,7 @@ impl HttpOptions {
             ("http", "") => {}
             ("verbatim-keys", "") => self.has_verbatim_keys = true,
             ("console", "") => self.has_console = true,
+            ("registry", "") => self.has_registry = true,
             ("admin", "") => self.has_admin = true,
             ("origins", _) if list.iter().all(|it| it == "*" || is_origin(it)) => self.origins.extend(list),
             ("origins", _) => {

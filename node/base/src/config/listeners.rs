@@ -15,7 +15,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
 const OPTIONS: &str =
-    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, admin, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
+    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, admin, registry, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -216,8 +216,11 @@ impl Listener {
         {
             listener.set(option)?;
         }
-        if listener.http.is_some() && !is_http {
-            return Err("console, admin, origins, hosts, verbatim-keys and a scheme in advertise need the option http".into());
+        if let Some(http) = listener.http.as_mut().filter(|_| !is_http) {
+            if !http.has_registry || http.has_console || http.has_admin || http.has_verbatim_keys {
+                return Err("console, admin, origins, hosts, verbatim-keys and a scheme in advertise need the option http".into());
+            }
+            http.is_registry_only = true;
         }
         let is_insecure = options.split('&').any(|it| it == "insecure");
         listener.check_http()?;

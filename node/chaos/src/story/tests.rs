@@ -106,6 +106,7 @@ fn options(has_command: bool) -> Options {
         host: [127, 0, 0, 1].into(),
         advertise: String::new(),
         port: 0,
+        registry_port: 0,
         configs: Vec::new(),
         settle: None,
         out: None,

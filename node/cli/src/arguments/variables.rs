@@ -13,10 +13,11 @@ use super::source::{flags, settings, Key, Source, CONFIG};
 
 const PREFIX: &str = "SEEDLOG_";
 /// The variables of clients, each with its flag. The last one that is set for a flag counts.
-const OF_CLIENT: [(&str, &str); 3] = [
+const OF_CLIENT: [(&str, &str); 4] = [
     ("SEEDLOG_BOOTSTRAP_SERVER", "bootstrap"),
     ("SEEDLOG_BOOTSTRAP", "bootstrap"),
     ("SEEDLOG_COMMAND_CONFIG", "command-config"),
+    ("SEEDLOG_REGISTRY", "registry"),
 ];
 pub const PROFILE: &str = "SEEDLOG_PROFILE";
 

@@ -2,15 +2,16 @@
 //!
 //! Errors name keys and paths, and never quote another value, because it may be a secret.
 
+pub mod registry;
+mod sasl;
 mod tls;
 
 use std::collections::BTreeMap;
 
 use seedlog_client::security::Security;
-use seedlog_core::sasl::{ClientLogin, Mechanism};
-use seedlog_core::secret::Secret;
 
-use crate::arguments::{file, jaas, properties};
+use crate::arguments::{file, properties};
+pub use sasl::{login, mechanism};
 
 pub type Properties = BTreeMap<String, String>;
 
@@ -20,6 +21,7 @@ pub struct CommandConfig {
     pub security: Security,
     /// `bootstrap.servers`. As in Kafka's tools, it does not choose the broker.
     pub servers: Option<String>,
+    pub registry: registry::RegistryKeys,
 }
 
 /// Reads the file, and the certificates and the key that it names.
@@ -66,40 +68,16 @@ pub fn of_keys(all: &Properties) -> Result<CommandConfig, String> {
             .get("bootstrap.servers")
             .or(all.get("metadata.broker.list"))
             .cloned(),
-    })
-}
-
-/// Parses the name of a mechanism that takes a password.
-pub fn mechanism(name: &str) -> Result<Mechanism, &'static str> {
-    let named = Mechanism::named(&name.to_uppercase()).filter(|it| *it != Mechanism::OAuthBearer);
-    named.ok_or("sasl.mechanism must be SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN")
-}
-
-pub fn login(all: &Properties) -> Result<ClientLogin, &'static str> {
-    let name = all.get("sasl.mechanism").or(all.get("sasl.mechanisms"));
-    let mechanism = mechanism(name.map_or("", String::as_str))?;
-    let options = all
-        .get("sasl.jaas.config")
-        .map(|it| jaas::options(it))
-        .transpose()?;
-    let value = |name: &str| match &options {
-        Some(options) => options.get(name),
-        None => all.get(&format!("sasl.{name}")),
-    };
-    let (user, password) = value("username").zip(value("password")).ok_or(
-        "a login needs username and password in sasl.jaas.config, or sasl.username and sasl.password",
-    )?;
-    Ok(ClientLogin {
-        mechanism,
-        user: user.clone(),
-        secret: Secret::new(password.as_bytes()),
-        authorization_id: None,
+        registry: registry::RegistryKeys::of(all),
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use seedlog_core::sasl::Mechanism;
+
     use super::*;
+    use crate::arguments::jaas;
 
     fn parse(text: &str) -> Result<CommandConfig, String> {
         of_keys(&parse_keys(text)?)

@@ -33,7 +33,9 @@ use seedlog_net::records::Record;
 use crate::error::CommandError;
 use crate::group::name::find_group;
 use crate::output::{print_line, progress};
+use crate::record_json::borrowed;
 use crate::record_text::Format;
+use crate::schema::records::RecordDecoder;
 use crate::topic::names;
 use member::GroupMember;
 pub use options::Consume;
@@ -74,6 +76,10 @@ fn progress_into_file(total: Option<u64>) -> ProgressBar {
 
 /// Runs `consume`.
 pub fn consume(options: &Consume) -> Result<(), CommandError> {
+    let registry = options
+        .decode
+        .then(|| options.registry.client(&options.target))
+        .transpose()?;
     let client = &mut options.target.connect()?;
     let names = names::expand(client, &options.topics)?;
     match (&options.group, &options.queue) {
@@ -92,6 +98,7 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
     let mut printed = Printed {
         left: options.count.unwrap_or(u64::MAX),
         bar: progress_into_file(options.count),
+        decoder: registry.map(RecordDecoder::new),
     };
     if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
         let topic = if options.names_topics() {
@@ -240,29 +247,57 @@ fn print(
             skip_to(next, name, index, starts.get(&index).copied())?;
         }
     }
-    let printer = options.printer(name);
     let mut out = io::BufWriter::new(io::stdout().lock());
     for Fetched {
         index,
-        next_offset: mut after,
+        next_offset,
         records,
     } in fetched.partitions
     {
-        for record in &records {
-            if printed.left == 0 {
-                after = record.offset;
-                break;
-            }
+        let stopped_at = print_records(&mut out, options, (name, index), records, printed)?;
+        out.flush().map_err(CommandError::output)?;
+        next.insert(index, stopped_at.unwrap_or(next_offset));
+    }
+    Ok(())
+}
+
+/// Prints a partition's records. Returns the offset of the first one beyond `--count`.
+fn print_records(
+    out: &mut impl Write,
+    options: &Consume,
+    (topic, index): (&str, i32),
+    mut records: Vec<Record>,
+    printed: &mut Printed,
+) -> Result<Option<i64>, CommandError> {
+    let printer = options.printer(topic);
+    let mut decoded = Vec::new().into_iter();
+    for nth in 0..records.len() {
+        if printed.left == 0 {
+            return Ok(Some(records[nth].offset));
+        }
+        let filter = options.filter.as_ref().filter(|_| options.decode);
+        if let Some(decoder) = printed.decoder.as_mut().filter(|_| decoded.len() == 0) {
+            // A record beyond `--count` gets no warning.
+            let wanted = filter.map_or(printed.left, |_| u64::MAX);
+            let count = wanted.min((records.len() - nth) as u64) as usize;
+            decoded = decoder
+                .decode(&format!("{topic}/{index}"), &mut records[nth..][..count])?
+                .into_iter();
+        }
+        // Decoded records are large, so each is freed once it is printed.
+        let (record, schemas) = (
+            mem::take(&mut records[nth]),
+            decoded.next().unwrap_or_default(),
+        );
+        if filter.is_none_or(|it| it.matches(&borrowed(&record))) {
             printed.left -= 1;
             printed.bar.inc(1);
             printer
-                .print(&mut out, index, record)
+                .print_decoded(out, index, &record, &schemas)
                 .map_err(CommandError::output)?;
         }
-        out.flush().map_err(CommandError::output)?;
-        next.insert(index, after);
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Adds new partitions, to be read from their start. A metadata error is ignored: the next fetch reports it.
@@ -355,7 +390,12 @@ fn result_of(
             continue;
         }
         let offset = next[&part.index];
-        let outcome = decoded(&topic.name, offset, part, options.filter.as_ref());
+        let outcome = decoded(
+            &topic.name,
+            offset,
+            part,
+            options.filter.as_ref().filter(|_| !options.decode),
+        );
         result.has_failure |= outcome.is_err();
         match outcome {
             Ok(part) => {

@@ -9,6 +9,7 @@ use seedlog_client::records::isolation;
 use seedlog_client::topics::Isolation;
 
 use crate::record_text::{separator, Format, Printer};
+use crate::schema::RegistryFlags;
 use crate::target::Target;
 use crate::topic::names;
 
@@ -62,6 +63,11 @@ pub struct Consume {
     /// Output format. On a terminal, control characters are escaped.
     #[arg(long, short = 'o', default_value = "lines")]
     pub format: Format,
+    /// Print keys and values that name a schema as JSON, which --filter then tests. Others stay as they are.
+    #[arg(long, conflicts_with = "queue")]
+    pub decode: bool,
+    #[command(flatten)]
+    pub registry: RegistryFlags,
     #[command(flatten)]
     pub target: Target,
 }

@@ -20,6 +20,7 @@ use super::options::Consume;
 use crate::advice::with_advice;
 use crate::error::CommandError;
 use crate::interrupt::stop_signal;
+use crate::schema::records::RecordDecoder;
 
 /// How long the consumer waits for an unreadable offset. A cluster repairs the leader's log, or elects another leader.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,6 +67,8 @@ pub struct Printed {
     /// Records that may still be printed.
     pub left: u64,
     pub bar: ProgressBar,
+    /// Set with `--decode`.
+    pub decoder: Option<RecordDecoder>,
 }
 
 impl Reader<'_> {

@@ -28,6 +28,9 @@ pub enum LineError {
         index: i32,
         count: u32,
     },
+    /// A key or value does not fit its schema.
+    #[error("{0}")]
+    Misfit(String),
     #[error("{reason} [{}]{}", code.name(), advice::for_code(*code, true))]
     Refused { code: ErrorCode, reason: String },
 }

@@ -29,6 +29,8 @@ use crate::error::CommandError;
 use crate::output::{bar_of, counted};
 use crate::record_json::{self, Parsed};
 use crate::record_text::{self, Format};
+use crate::schema::records::RecordEncoder;
+use crate::schema::RegistryFlags;
 use crate::target::Target;
 use doubts::Doubts;
 use input::{Content, Input, Lines, Stop};
@@ -84,8 +86,26 @@ pub struct Produce {
         value_parser = transaction::timeout_ms
     )]
     transaction_timeout: i32,
+    /// Take each value as JSON, and encode it with the latest schema of this subject. A line of `consume --decode -o json`
+    /// keeps its version.
+    #[arg(long, value_name = "SUBJECT")]
+    value_subject: Option<String>,
+    /// The same for keys. A string needs its quotes.
+    #[arg(long, value_name = "SUBJECT")]
+    key_subject: Option<String>,
+    /// The Protobuf message of the values. The default is the schema's first.
+    #[arg(long, value_name = "NAME", requires = "value_subject")]
+    value_message: Option<String>,
+    /// The same for keys.
+    #[arg(long, value_name = "NAME", requires = "key_subject")]
+    key_message: Option<String>,
+    #[command(flatten)]
+    registry: RegistryFlags,
     #[command(flatten)]
     target: Target,
+    /// For the keys and the values.
+    #[arg(skip)]
+    encoders: [Option<RecordEncoder>; 2],
 }
 
 fn header(text: &str) -> Result<(String, String), &'static str> {
@@ -94,9 +114,29 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
 }
 
 /// Runs `produce`.
-pub fn produce(options: &Produce) -> Result<(), CommandError> {
+pub fn produce(mut options: Produce) -> Result<(), CommandError> {
+    let named = [
+        (&options.key_subject, &options.key_message),
+        (&options.value_subject, &options.value_message),
+    ];
+    for (nth, (subject, message)) in named.into_iter().enumerate() {
+        if let Some(subject) = subject {
+            let registry = options.registry.client(&options.target)?;
+            options.encoders[nth] = Some(RecordEncoder::open(registry, subject, message.clone())?);
+        }
+    }
+    produce_input(&options)
+}
+
+fn produce_input(options: &Produce) -> Result<(), CommandError> {
     let mut client = options.target.connect()?;
     let found = metadata(&mut client, Some(&options.topic))?;
+    if found.iter().any(|it| it.is_internal) {
+        return Err(CommandError::failed(format!(
+            "topic {} is internal, so no client may write to it",
+            options.topic
+        )));
+    }
     let is_new = found
         .iter()
         .any(|it| it.error == ErrorCode::UnknownTopicOrPartition);
@@ -354,7 +394,11 @@ fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, LineError> {
     };
     let mut parsed = match (options.format, &options.key_separator) {
         (Format::Json, _) if is_blank => return Ok(None),
-        (Format::Json, _) => record_json::parse(unmarked)?,
+        (Format::Json, _) => {
+            record_json::parse(unmarked, options.encoders.each_ref().map(Option::is_some))?
+        }
+        _ if is_blank && options.value_subject.is_some() => return Ok(None),
+        (Format::Lines, None) if options.value_subject.is_some() => of(None, unmarked),
         (Format::Lines, None) => of(None, line),
         (Format::Lines, Some(separator)) => match split_once(unmarked, separator.as_bytes()) {
             Some((key, value)) => of(Some(key), value),
@@ -366,6 +410,12 @@ fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, LineError> {
     let headers =
         (options.headers.iter()).map(|(name, value)| (name.clone(), Some(value.clone().into())));
     parsed.record.headers.extend(headers);
+    for (nth, encoder) in options.encoders.iter().enumerate() {
+        encoder
+            .iter()
+            .try_for_each(|it| it.encode(&mut parsed, nth))
+            .map_err(LineError::Misfit)?;
+    }
     Ok(Some(parsed))
 }
 

@@ -26,7 +26,7 @@ use crate::error::CommandError;
 const HTTP_PORT: u16 = 8082;
 
 #[derive(Args, Debug)]
-pub struct Dev {
+struct DevPorts {
     /// Port to listen on.
     #[arg(long, default_value_t = KAFKA_PORT)]
     port: u16,
@@ -34,9 +34,18 @@ pub struct Dev {
     /// port.
     #[arg(long)]
     http_port: Option<u16>,
-    /// Serve neither the HTTP API nor the console.
+    /// Serve neither the HTTP API, nor the console and the schema registry on its port.
     #[arg(long, conflicts_with = "http_port")]
     no_http: bool,
+    /// A further port for the schema registry, such as Confluent's 8081. The port of the HTTP API serves it too.
+    #[arg(long)]
+    registry_port: Option<u16>,
+}
+
+#[derive(Args, Debug)]
+pub struct Dev {
+    #[command(flatten)]
+    ports: DevPorts,
     /// Number of brokers to run as a cluster in this process. They use consecutive ports and subdirectories of --data.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(BROKERS_MAX)))]
     brokers: u16,
@@ -51,9 +60,12 @@ pub struct Dev {
     pub flags: BrokerFlags,
 }
 
-/// Runs `dev`.
-pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
-    let mut options = given.flags.options(arguments, given.must_exist)?;
+/// Adds the listeners of `dev` to those of `--listener`. Returns whether the first for the HTTP API has the console.
+fn add_listeners(
+    given: &DevPorts,
+    brokers: u16,
+    options: &mut Options,
+) -> Result<bool, CommandError> {
     if let Some(it) = options.listeners.iter().find(|it| !it.listen.is_loopback()) {
         return Err(CommandError::failed(format!(
             "{}: `dev` listens on loopback only; use `seedlog start` for other addresses",
@@ -63,21 +75,37 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
     options
         .listeners
         .push(Listener::unnamed(HostPort::loopback(given.port), None));
-    let own_http = options.listeners.iter().find_map(|it| it.http.as_ref());
+    let own_http = options
+        .listeners
+        .iter()
+        .find_map(|it| it.http.as_ref().filter(|it| !it.is_registry_only));
     let has_console = own_http.is_none_or(|it| it.has_console);
     if given.http_port.is_some() || (own_http.is_none() && !given.no_http) {
         let port = given
             .http_port
-            .unwrap_or_else(|| default_http_port(given.port, given.brokers));
+            .unwrap_or_else(|| default_http_port(given.port, brokers));
         options.listeners.push(
             Listener::parse(&format!("http://127.0.0.1:{port}?console"))
                 .map_err(CommandError::failed)?,
         );
     }
-    for http in options.listeners.iter_mut().flat_map(|it| &mut it.http) {
-        http.has_admin = true;
+    if let Some(port) = given.registry_port {
+        let listener = Listener::parse(&format!("registry://127.0.0.1:{port}?registry"));
+        options
+            .listeners
+            .insert(0, listener.map_err(CommandError::failed)?);
     }
-    options.listeners = listeners::checked(options.listeners)?;
+    for http in options.listeners.iter_mut().flat_map(|it| &mut it.http) {
+        (http.has_admin, http.has_registry) = (true, true);
+    }
+    options.listeners = listeners::checked(std::mem::take(&mut options.listeners))?;
+    Ok(has_console)
+}
+
+/// Runs `dev`.
+pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
+    let mut options = given.flags.options(arguments, given.must_exist)?;
+    let has_console = add_listeners(&given.ports, given.brokers, &mut options)?;
     let mut all = if given.brokers == 1 {
         let inside = (1..)
             .take_while(|id| broker_dir(&options.data, *id).is_dir())
@@ -108,6 +136,10 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
         let address = addresses[0].kafka;
         let console = addresses[0].http.iter().filter(|_| has_console);
         let console = console.map(|url| format!("console: {url}/ui/\n"));
+        let registry = addresses[0]
+            .registry
+            .iter()
+            .map(|url| format!("schema registry: {url}\n"));
         let advice = match &files {
             Some(files) => dev_secure::advice(files, address),
             None => examples(address, " --plaintext"),
@@ -115,7 +147,7 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
         print_banner(
             address,
             &options.data,
-            &(String::from_iter(rows.chain(console)) + &advice),
+            &(String::from_iter(rows.chain(console).chain(registry)) + &advice),
         );
     })?)
 }

@@ -32,7 +32,8 @@ fn java_value(text: &str) -> String {
     each.collect()
 }
 
-fn write_settings(files: &DevFiles, password: &str) -> Result<(), CommandError> {
+/// `registry` is a line that names the schema registry, or empty.
+fn write_settings(files: &DevFiles, password: &str, registry: &str) -> Result<(), CommandError> {
     let both = "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512";
     let authority = files.text_of(AUTHORITY);
     let text = format!(
@@ -44,7 +45,7 @@ fn write_settings(files: &DevFiles, password: &str) -> Result<(), CommandError> 
         "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{USER}\" password=\"{password}\";"
     );
     let [authority, login] = [&authority, &login].map(|it| java_value(it));
-    let text = format!("{both}\nssl.truststore.type=PEM\nssl.truststore.location={authority}\nsasl.jaas.config={login}\n");
+    let text = format!("{both}\nssl.truststore.type=PEM\nssl.truststore.location={authority}\nsasl.jaas.config={login}\nbasic.auth.credentials.source=SASL_INHERIT\n{registry}");
     files.write(JAVA, &text)
 }
 
@@ -59,7 +60,18 @@ pub fn secure(brokers: &mut [Options], data: &Path) -> Result<DevFiles, CommandE
         files.write(PASSWORD, &format!("{password:032x}\n"))?;
     }
     let password = read_password(&files.path(PASSWORD))?;
-    write_settings(&files, &String::from_utf8_lossy(password.expose()))?;
+    let registry = brokers[0]
+        .listeners
+        .iter()
+        .find(|it| it.http.is_some() && it.listen.port != 0);
+    let registry = registry.map_or(String::new(), |it| {
+        format!("schema.registry.url=https://{}\n", it.listen)
+    });
+    write_settings(
+        &files,
+        &String::from_utf8_lossy(password.expose()),
+        &registry,
+    )?;
     let tls = Tls::load(TlsFiles {
         cert: files.path(BROKER),
         key: files.path(BROKER),

@@ -44,7 +44,8 @@ pub struct BrokerFlags {
     /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
     /// Further options, after &: max=N, tls, mtls, sasl=SCRAM-SHA-256+SCRAM-SHA-512+PLAIN+OAUTHBEARER, insecure,
     /// cert=FILE, key=FILE, client-ca=FILE. With the name http or https, or the option http, it serves the HTTP API, and
-    /// takes console, admin, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME.
+    /// takes console, admin, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME. With the option registry, it serves
+    /// the schema registry.
     #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
     listeners: Vec<Listener>,
     #[command(flatten)]

@@ -18,7 +18,7 @@ use seedlog_client::topics::{
     topic_configs, EARLIEST, LATEST,
 };
 use seedlog_core::api::*;
-use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use seedlog_core::image::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 use serde_json::{json, Value};
 
 use crate::confirmation::confirm;
@@ -28,7 +28,8 @@ use crate::target::Target;
 use alter::Alter;
 
 /// The internal topics, with what their deletion destroys.
-const INTERNAL: [(&str, &str); 2] = [
+const INTERNAL: [(&str, &str); 3] = [
+    (SCHEMAS_TOPIC, "all schemas of the registry"),
     (OFFSETS_TOPIC, "all groups and their offsets"),
     (TRANSACTIONS_TOPIC, "the state of all transactions"),
 ];
@@ -215,7 +216,9 @@ fn remove(
         confirm(&escape::lines(&question), &all.len().to_string())?;
     }
     for (name, loss) in INTERNAL {
-        if !is_confirmed && std::io::stdin().is_terminal() && all.iter().any(|it| it == name) {
+        // Scripts may delete Kafka's internal topics without a flag, as with Kafka's tool.
+        let asks = name == SCHEMAS_TOPIC || std::io::stdin().is_terminal();
+        if !is_confirmed && asks && all.iter().any(|it| it == name) {
             confirm(
                 &format!("{name} holds {loss}. Type its name to delete it: "),
                 name,

@@ -11,6 +11,7 @@ pub mod options;
 pub mod page;
 pub mod process;
 mod queues;
+pub mod registry;
 pub mod report;
 pub mod requests;
 pub mod scrape;

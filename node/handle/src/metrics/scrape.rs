@@ -165,6 +165,7 @@ impl Collector for Scrape {
         write_process(page)?;
         write_log(page)?;
         self.status.security.write(page)?;
+        self.status.registry.write(page)?;
         self.write_journals(page)?;
         self.write_pools(page)?;
         self.write_quorum(page)?;

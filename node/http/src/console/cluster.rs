@@ -6,6 +6,7 @@ use serde_json::{json, Value};
 
 use super::survey::{ask, join_all, offset_json, Survey};
 use crate::error::ApiError;
+use crate::http_request::HttpRequest;
 
 async fn problems(
     survey: &Survey<'_>,
@@ -55,7 +56,7 @@ async fn quorum(survey: &Survey<'_>) -> Result<Value, ApiError> {
     }))
 }
 
-pub async fn brokers(survey: &Survey<'_>, has_admin: bool) -> Result<Value, ApiError> {
+pub async fn brokers(survey: &Survey<'_>, http: &HttpRequest) -> Result<Value, ApiError> {
     let cluster = survey.cluster().await?;
     let brokers = join_all(cluster.brokers.iter().map(|it| broker(survey, it)));
     let (brokers, quorum) = tokio::join!(brokers, quorum(survey));
@@ -64,7 +65,8 @@ pub async fn brokers(survey: &Survey<'_>, has_admin: bool) -> Result<Value, ApiE
         "node": survey.node().0,
         "version": env!("CARGO_PKG_VERSION"),
         "principal": survey.client.identity.principal.as_str(),
-        "has_admin": has_admin,
+        "has_admin": http.has_admin,
+        "has_registry": http.registry.is_some(),
         "brokers": brokers,
         "quorum": survey.note("quorum", quorum),
     }))

@@ -54,7 +54,7 @@ impl Console {
         };
         let number = |name| http.number(name).map(Option::unwrap_or_default);
         let mut body = match *path {
-            ["cluster"] => cluster::brokers(survey, http.has_admin).await?,
+            ["cluster"] => cluster::brokers(survey, http).await?,
             ["broker"] => broker::one(survey, number("id")?).await?,
             ["map"] => map::page(survey, &text("filter")?, number("page")? as usize).await?,
             ["topics"] => topics::list(survey).await?,

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 
 use crate::client::Client;
 use crate::error::ApiError;
-use crate::http_request::Format;
+use crate::format::Format;
 use crate::json::{List, Object};
 use crate::offset_check::check_position;
 use crate::scalars::{timestamp_ms, unquoted, Integer};

@@ -19,6 +19,7 @@ use crate::client::Client;
 use crate::error::{check, ApiError};
 use crate::page::Page;
 use crate::reader::Reader;
+use crate::registry::RecordDecoder;
 
 /// The member gives a partition up as soon as it is revoked, so this only has to cover a slow coordinator.
 const REBALANCE_MS: i32 = 60_000;
@@ -208,6 +209,7 @@ impl Instance {
         client: &Client,
         reader: &Reader,
         page: &mut Page,
+        decoder: Option<&RecordDecoder>,
     ) -> Result<Offsets, ApiError> {
         if self.consumer.member.is_none() && self.consumer.assignment().is_empty() {
             return Err(wrong_state(
@@ -217,7 +219,7 @@ impl Instance {
         self.heartbeat(client).await?;
         self.look_up_positions(client).await?;
         let mut after = self.consumer.positions.clone();
-        let obstacles = reader.read(client, &mut after, page).await?;
+        let obstacles = reader.read(client, &mut after, page, decoder).await?;
         self.reset(client, &obstacles.out_of_range).await?;
         after.retain(|key, _| !obstacles.out_of_range.contains(key));
         match obstacles.lasting {

@@ -20,7 +20,8 @@ use super::coordinator;
 use super::instance::{positions_at, Instance};
 use crate::client::{with_retries, Client};
 use crate::error::ApiError;
-use crate::http_request::{Format, HttpRequest};
+use crate::format::Format;
+use crate::http_request::HttpRequest;
 use crate::json::Object;
 use crate::memory::Charge;
 use crate::path::{InstancePath, Resource};
@@ -137,9 +138,11 @@ impl Consumers {
                 "an instance with this name exists in the group",
             ));
         }
+        let format = body.format.unwrap_or(Format::Binary);
+        http.decoder(format)?;
         let auto_commit = body.auto_commit.is_none_or(|it| it.0);
         let entry = Rc::new(Entry {
-            format: body.format.unwrap_or(Format::Binary),
+            format,
             instance: Mutex::new(Instance::new(
                 group,
                 body.reset.unwrap_or_default(),
@@ -311,6 +314,7 @@ impl Entry {
                 "Accept names another format than the instance has",
             ));
         }
+        let decoder = http.decoder(self.format)?;
         let (client, deadline, mut page) = (
             &http.client,
             records::deadline(http)?,
@@ -323,7 +327,9 @@ impl Entry {
             .await?;
         loop {
             let mut instance = self.instance.lock().await;
-            let after = instance.read(client, &self.reader, &mut page).await?;
+            let after = instance
+                .read(client, &self.reader, &mut page, decoder.as_ref())
+                .await?;
             let left = deadline.checked_duration_since(Instant::now());
             let Some(left) = left.filter(|_| page.is_empty()) else {
                 return http

@@ -1,5 +1,6 @@
 //! The routes that produce. `producer.rs` drives the sans-IO producer of `seedlog_net::proxy`.
 
+mod data;
 mod headers;
 mod producer;
 mod request;

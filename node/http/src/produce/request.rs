@@ -2,13 +2,14 @@
 
 use std::rc::Rc;
 
+use bytes::Bytes;
 use seedlog_client::partitioner::hash_of;
 use seedlog_client::response;
 use seedlog_core::api::{InitProducerIdRequest, Request};
 use seedlog_core::image::QuotaKind;
 use seedlog_net::proxy::{Submission, Written};
 use seedlog_net::records::{self, Record};
-use serde::de::IgnoredAny;
+use seedlog_schema::wire;
 use serde_json::json;
 
 use super::producer::Producer;
@@ -27,14 +28,19 @@ const HEADER_BYTES: usize = 128;
 const IDEMPOTENCY_KEY: &str = "Idempotency-Key";
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
-/// Fails if one of the fields that name a schema is set.
-pub fn refuse_schema(fields: &[Option<IgnoredAny>]) -> Result<(), ApiError> {
-    if fields.iter().any(Option::is_some) {
-        return Err(ApiError::invalid(
-            "Seedlog has no schema registry, so it takes no schema",
-        ));
+/// A record's key for 0, and its value for 1.
+pub fn part(record: &mut Record, nth: usize) -> &mut Option<Bytes> {
+    if nth == 0 {
+        &mut record.key
+    } else {
+        &mut record.value
     }
-    Ok(())
+}
+
+/// Replaces a key or value by its encoding. A header that names another schema would win over the prefix, so it goes.
+pub fn set_encoded(record: &mut Record, nth: usize, id: i32, encoded: &[u8]) {
+    *part(record, nth) = Some(wire::frame(id, encoded).into());
+    record.headers.retain(|it| it.0 != wire::HEADERS[nth]);
 }
 
 /// A record, and its partition if the client has named one.

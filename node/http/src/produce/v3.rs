@@ -9,7 +9,6 @@ use hyper::StatusCode;
 use seedlog_base::config::encoding::UTF8_MARK;
 use seedlog_core::image::QuotaKind;
 use seedlog_net::records::Record;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{json, Value};
@@ -17,9 +16,10 @@ use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout, timeout_at, Instant};
 
+use super::data::{apply_schemas, field, register_schemas, Data, Parsed, Size};
 use super::headers::Headers;
 use super::producer::Producer;
-use super::request::{self, Destination, Draft, RECORDS_MAX};
+use super::request::{self, Destination, RECORDS_MAX};
 use crate::body;
 use crate::error::ApiError;
 use crate::http_request::HttpRequest;
@@ -32,29 +32,6 @@ use crate::topics::cluster_id;
 const RESULT_BYTES: usize = 1 << 10;
 /// A stream's response waits this long for the first bytes.
 const FIRST_READ: Duration = Duration::from_millis(5);
-
-#[derive(Clone, Copy, Deserialize, Serialize)]
-#[serde(rename_all = "UPPERCASE")]
-enum Kind {
-    Json,
-    String,
-    Binary,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Data<'a> {
-    #[serde(rename = "type")]
-    kind: Kind,
-    #[serde(borrow)]
-    data: Option<&'a RawValue>,
-    // Generated clients send these as null.
-    subject: Option<IgnoredAny>,
-    subject_name_strategy: Option<IgnoredAny>,
-    schema: Option<IgnoredAny>,
-    schema_id: Option<IgnoredAny>,
-    schema_version: Option<IgnoredAny>,
-}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -75,14 +52,6 @@ struct Batch<'a> {
     entries: List<Object<Entry<'a>>, RECORDS_MAX>,
 }
 
-/// The type and size of a key or value.
-#[derive(Serialize)]
-struct Size {
-    #[serde(rename = "type")]
-    kind: Kind,
-    size: usize,
-}
-
 /// The result of a record that is acknowledged.
 #[derive(Serialize)]
 struct Success {
@@ -100,52 +69,9 @@ struct Success {
     value: Option<Size>,
 }
 
-struct Parsed {
-    draft: Draft,
-    key: Option<Size>,
-    value: Option<Size>,
-}
-
-fn field(
-    body: &Bytes,
-    data: Option<Object<Data>>,
-    respell_json: impl Fn(Bytes) -> Bytes,
-) -> Result<(Option<Bytes>, Option<Size>), ApiError> {
-    let Some(Object(data)) = data else {
-        return Ok((None, None));
-    };
-    request::refuse_schema(&[
-        data.subject,
-        data.subject_name_strategy,
-        data.schema,
-        data.schema_id,
-        data.schema_version,
-    ])?;
-    let Data {
-        kind,
-        data: Some(raw),
-        ..
-    } = data
-    else {
-        return Ok((None, None));
-    };
-    let bytes = match kind {
-        Kind::Json => respell_json(json::stored(body, raw.get())?),
-        Kind::String => json::string(raw, "data of type STRING")?
-            .into_owned()
-            .into(),
-        Kind::Binary => json::base64(
-            &json::string(raw, "data of type BINARY")?,
-            "data of type BINARY",
-        )?,
-    };
-    let size = bytes.len();
-    Ok((Some(bytes), Some(Size { kind, size })))
-}
-
 fn parse(http: &HttpRequest, body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
-    let (key, key_size) = field(body, entry.key, |it| json::key(it, http.has_verbatim_keys))?;
-    let (value, value_size) = field(body, entry.value, |it| it)?;
+    let (key, of_key) = field(body, entry.key, |it| json::key(it, http.has_verbatim_keys))?;
+    let (value, of_value) = field(body, entry.value, |it| it)?;
     let timestamp = entry.timestamp.map(timestamp_ms).transpose();
     let record = Record {
         offset: 0,
@@ -158,8 +84,7 @@ fn parse(http: &HttpRequest, body: &Bytes, entry: Entry) -> Result<Parsed, ApiEr
     };
     Ok(Parsed {
         draft: (entry.partition_id.map(|Integer(it)| it), record),
-        key: key_size,
-        value: value_size,
+        parts: [of_key, of_value],
     })
 }
 
@@ -191,12 +116,8 @@ impl Upload {
         })
     }
 
-    /// Writes the valid records, and returns a result for each entry.
-    async fn write(
-        &mut self,
-        entries: Vec<Result<Parsed, ApiError>>,
-    ) -> Result<Vec<Result<Success, ApiError>>, ApiError> {
-        let (http, topic) = (&mut self.http, &self.topic[..]);
+    fn charge(&mut self, entries: &[Result<Parsed, ApiError>]) -> Result<(), ApiError> {
+        let http = &mut self.http;
         let pool = &http.limits.pool;
         pool.take(&mut http.charge, entries.len() * RESULT_BYTES)?;
         request::charge(
@@ -204,7 +125,17 @@ impl Upload {
             &mut http.charge,
             entries.iter().flatten().map(|it| &it.draft.1),
             self.idempotency_key.as_deref(),
-        )?;
+        )
+    }
+
+    /// Writes the valid records, and returns a result for each entry.
+    async fn write(
+        &mut self,
+        mut entries: Vec<Result<Parsed, ApiError>>,
+    ) -> Result<Vec<Result<Success, ApiError>>, ApiError> {
+        self.charge(&entries)?;
+        let encoders = apply_schemas(&mut self.http, &self.topic, &mut entries).await;
+        let (http, topic) = (&mut self.http, &self.topic[..]);
         let numbers = self.count..;
         self.count += entries.len();
         if entries.iter().all(Result::is_err) {
@@ -220,19 +151,24 @@ impl Upload {
                 .map(|it| (it.draft.0, Record::default())),
         );
         let (leaders, mut drafts) = (request::leaders(http, topic, &named).await?, Vec::new());
-        let entries = Vec::from_iter(entries.into_iter().zip(numbers).map(|(entry, nth)| {
-            let Parsed {
-                mut draft,
-                key,
-                value,
-            } = entry?;
-            if let Some(index) = draft.0.filter(|it| !leaders.has(*it)) {
-                return Err(ApiError::no_partition(topic, index));
+        for entry in &mut entries {
+            if let Some(index) = entry
+                .iter()
+                .find_map(|it| it.draft.0.filter(|it| !leaders.has(*it)))
+            {
+                *entry = Err(ApiError::no_partition(topic, index));
             }
+        }
+        if !encoders.is_empty() {
+            register_schemas(&mut entries, encoders).await;
+        }
+        let entries = Vec::from_iter(entries.into_iter().zip(numbers).map(|(entry, nth)| {
+            let Parsed { mut draft, parts } = entry?;
+            let [key, value] = parts.map(|it| it.map(|it| it.size));
             request::add_idempotency_key(&mut draft.1, self.idempotency_key.as_deref(), nth);
             let timestamp = draft.1.timestamp;
             drafts.push(draft);
-            Ok((timestamp, key, value))
+            Ok::<_, ApiError>((timestamp, key, value))
         }));
         let destination = Destination {
             topic,

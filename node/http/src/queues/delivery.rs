@@ -14,10 +14,11 @@ use tokio::task::spawn_local;
 
 use super::acknowledge::Receipt;
 use super::worker::send_to_leader;
+use crate::batches::READ_LIMITS;
 use crate::client::Client;
 use crate::error::{check, ApiError};
-use crate::http_request::{Format, HttpRequest};
-use crate::reader::READ_LIMITS;
+use crate::format::Format;
+use crate::http_request::HttpRequest;
 use crate::reply::Reply;
 use crate::{page, workers};
 
@@ -74,7 +75,7 @@ impl Encoded {
                 format!("{separator}{{\"receipt\":\"{receipt}\",\"delivery_count\":{count},")
                     .bytes(),
             );
-            out.extend(&page::encode(format, topic, index, &record)[1..]);
+            out.extend(&page::encode(format, topic, index, &record.into())[1..]);
             None
         });
         let why = match failed

@@ -91,6 +91,11 @@ pub async fn receive(
 ) -> Result<Reply, ApiError> {
     http.check_parameters(&["timeout", "max_records", "format"])?;
     let (client, deadline, format) = (&http.client, records::deadline(http)?, http.format()?);
+    if format.style().is_some() {
+        return Err(ApiError::invalid(
+            "a queue has only the formats json, binary and text",
+        ));
+    }
     let max_records = http
         .number("max_records")?
         .unwrap_or(1)

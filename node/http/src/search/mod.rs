@@ -22,7 +22,8 @@ use tokio::task::spawn_local;
 
 use crate::client::Client;
 use crate::error::{needs_on_topic, ApiError};
-use crate::http_request::{Format, HttpRequest, IsolationLevel};
+use crate::format::Format;
+use crate::http_request::{HttpRequest, IsolationLevel};
 use crate::json::List;
 use crate::offset_check::check_position;
 use crate::reply::{self, Reply};
@@ -150,7 +151,7 @@ pub async fn page(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError> 
         order: body.order.unwrap_or(Order::Oldest),
         records_max: records_max.clamp(1, PAGE_RECORDS_MAX),
     };
-    let mut scan = Scan::new(&http, query, topic.id, ranges);
+    let mut scan = Scan::new(&http, query, topic.id, ranges)?;
     let before = scan.offset_count();
     let found = scan.next_page().await?;
     let remaining = scan.offset_count();
@@ -199,7 +200,7 @@ pub async fn stream(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError
     let topic = open(&mut http, name).await?;
     let ranges = ranges(&http.client, name, chosen(&topic, named)?, start, end).await?;
     let permit = http.limits.open_stream()?;
-    let mut scan = Scan::new(&http, query, topic.id, ranges);
+    let mut scan = Scan::new(&http, query, topic.id, ranges)?;
     // The first page comes before the status, so that an early error gets its own.
     let first = scan.next_page().await?;
     let (sender, reply) = reply::stream("application/x-ndjson");

@@ -8,12 +8,12 @@ use seedlog_client::filter::Filter;
 use seedlog_core::api::PartitionFetched;
 use seedlog_core::batch::{parse_header, BatchHeader};
 use seedlog_net::consumer::TopicPartition;
-use seedlog_net::records::Borrowed;
 
 use crate::error::ApiError;
-use crate::http_request::Format;
+use crate::format::Format;
 use crate::page;
-use crate::reader::read_records;
+use crate::registry::{read_decoded, Decoding};
+use crate::shown::Shown;
 
 /// The most bytes that a step fetches, beyond one batch. Larger steps raise the latency of producers.
 const FETCH_BYTES: i64 = 128 << 10;
@@ -48,12 +48,14 @@ pub struct Query {
     pub records_max: usize,
 }
 
+#[derive(Clone)]
 pub struct Match {
     offset: i64,
     timestamp: i64,
     pub json: Vec<u8>,
 }
 
+#[derive(Clone)]
 pub struct Range {
     pub index: i32,
     pub start: i64,
@@ -93,8 +95,9 @@ impl Step<'_> {
     }
 
     /// Returns false if the step has no time left for this record.
-    fn test(&mut self, record: &Borrowed) -> bool {
-        let Some(left) = self.bytes_left.checked_sub(page::record_bytes(record)) else {
+    fn test(&mut self, shown: &Shown) -> bool {
+        let record = &shown.record;
+        let Some(left) = self.bytes_left.checked_sub(shown.stored_bytes) else {
             return false;
         };
         self.bytes_left = left;
@@ -109,7 +112,7 @@ impl Step<'_> {
             } else {
                 page::encode
             };
-            let json = encode(self.query.format, &self.query.topic, self.index, record);
+            let json = encode(self.query.format, &self.query.topic, self.index, shown);
             self.match_bytes += json.len();
             self.matches.push_back(Match {
                 offset: record.offset,
@@ -221,7 +224,12 @@ impl Range {
     }
 
     /// Searches a response that has at least one batch.
-    pub fn search(&mut self, query: &Query, fetched: &PartitionFetched) -> Result<(), ApiError> {
+    pub fn search(
+        &mut self,
+        query: &Query,
+        fetched: &PartitionFetched,
+        decoding: Option<Decoding>,
+    ) -> Result<(), ApiError> {
         let mut step = Step {
             query,
             index: self.index,
@@ -231,11 +239,12 @@ impl Range {
         };
         let partition = TopicPartition::new(&query.topic, self.index);
         if query.order == Order::Newest {
-            return self.search_backwards(step, &partition, fetched);
+            return self.search_backwards(step, &partition, fetched, decoding);
         }
         let mut position = self.start;
-        read_records(&partition, fetched, &mut position, |record| {
-            let is_tested = record.offset < self.end && !step.is_full() && step.test(&record);
+        read_decoded(&partition, fetched, &mut position, decoding, |shown| {
+            let record = &shown.record;
+            let is_tested = record.offset < self.end && !step.is_full() && step.test(&shown);
             self.timestamp = is_tested.then_some(record.timestamp).or(self.timestamp);
             is_tested
         })?;
@@ -250,6 +259,7 @@ impl Range {
         mut step: Step,
         partition: &TopicPartition,
         fetched: &PartitionFetched,
+        decoding: Option<Decoding>,
     ) -> Result<(), ApiError> {
         let from = self.fetch_offset(Order::Newest);
         let headers = Vec::from_iter(fetched.records.iter().flat_map(|it| headers(it)));
@@ -266,8 +276,9 @@ impl Range {
         let mut position = first;
         let mut earliest = None;
         self.searched_to = first;
-        read_records(partition, fetched, &mut position, |record| {
-            let is_tested = record.offset < self.end && step.test(&record);
+        read_decoded(partition, fetched, &mut position, decoding, |shown| {
+            let record = &shown.record;
+            let is_tested = record.offset < self.end && step.test(&shown);
             earliest = earliest.or(is_tested.then_some(record.timestamp));
             self.searched_to = step.drop_earliest().unwrap_or(self.searched_to);
             is_tested

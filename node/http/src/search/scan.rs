@@ -12,7 +12,7 @@ use seedlog_core::api::{PartitionFetched, Request};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 use seedlog_core::image::QuotaKind;
-use seedlog_net::consumer::{fetch_request, topic_fetch, topic_ref, EARLIEST};
+use seedlog_net::consumer::{fetch_request, topic_fetch, topic_ref, TopicPartition, EARLIEST};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep_until, Instant};
 
@@ -20,6 +20,7 @@ use super::range::{Order, Query, Range, MATCH_BYTES};
 use crate::client::{with_retries, Client};
 use crate::error::{check, ApiError};
 use crate::http_request::{HttpRequest, Limits};
+use crate::registry::{Decoding, RecordDecoder};
 use crate::workers;
 
 /// A page starts no further step after this time.
@@ -41,6 +42,7 @@ pub struct Scan {
     client: Client,
     limits: Rc<Limits>,
     query: Arc<Query>,
+    decoder: Option<RecordDecoder>,
     topic_id: Uuid,
     /// The ranges that are not empty, by their rank and partition.
     ranges: BTreeMap<(i64, i32), Range>,
@@ -48,8 +50,14 @@ pub struct Scan {
 }
 
 impl Scan {
-    pub fn new(http: &HttpRequest, query: Query, topic_id: Uuid, ranges: Vec<Range>) -> Scan {
+    pub fn new(
+        http: &HttpRequest,
+        query: Query,
+        topic_id: Uuid,
+        ranges: Vec<Range>,
+    ) -> Result<Scan, ApiError> {
         let mut scan = Scan {
+            decoder: http.decoder(query.format)?,
             client: http.client.clone(),
             limits: http.limits.clone(),
             query: Arc::new(query),
@@ -58,7 +66,7 @@ impl Scan {
             waiting_bytes: 0,
         };
         ranges.into_iter().for_each(|it| scan.insert(it));
-        scan
+        Ok(scan)
     }
 
     fn insert(&mut self, range: Range) {
@@ -142,15 +150,22 @@ impl Scan {
             }
         };
         let fetch_work = began.elapsed().min(FETCH_WORK_MAX);
-        let query = self.query.clone();
-        // A small response may expand to megabytes, so every step runs on a worker.
-        let (range, result, test_work) = workers::run(usize::MAX, move || {
+        let (query, mut searched, source) = (self.query.clone(), range.clone(), fetched.clone());
+        let search = move |decoding: Option<Decoding>| {
             let began = Instant::now();
-            let result = range.search(&query, &fetched);
+            let result = searched.search(&query, &source, decoding);
             drop(permit);
-            (range, result, began.elapsed())
-        })
-        .await;
+            (searched, result, began.elapsed())
+        };
+        // A small response may expand to megabytes, so every step runs on another thread.
+        let (range, result, test_work) = match &self.decoder {
+            None => workers::run(usize::MAX, || search(None)).await,
+            Some(decoder) => {
+                let partition = TopicPartition::new(&self.query.topic, range.index);
+                let searched = decoder.run(&partition, &fetched, range.start, search).await;
+                searched.unwrap_or_else(|error| (range, Err(error), Duration::ZERO))
+            }
+        };
         if self.waiting_bytes + range.match_bytes() > WAITING_BYTES_MAX {
             self.drop_matches();
         }

@@ -7,8 +7,9 @@ import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import takewhile
 from typing import Any
 
 # Longer than a broker's --stop-max-seconds, and than the 60 s in which a cluster's replicas must catch up.
@@ -30,17 +31,17 @@ class SeedlogError(Exception):
 
 
 class Broker:
-    """One broker without data. `bootstrap` is the value for `bootstrap.servers`."""
+    """One broker without data. `bootstrap` and `registry` are for `bootstrap.servers` and `schema.registry.url`."""
 
-    def __init__(self, bootstrap: str) -> None:
-        self.bootstrap = bootstrap
+    def __init__(self, bootstrap: str, registry: str = "") -> None:
+        self.bootstrap, self.registry = bootstrap, registry
 
 
 class Cluster:
-    """Three brokers that fail on request. `bootstrap` is the value for `bootstrap.servers`."""
+    """Three brokers that fail on request. `bootstrap` and `registry` are as for a `Broker`."""
 
-    def __init__(self, bootstrap: str, control: str) -> None:
-        self.bootstrap, self._control = bootstrap, control
+    def __init__(self, bootstrap: str, control: str, registry: str = "") -> None:
+        self.bootstrap, self.registry, self._control = bootstrap, registry, control
         self._has_passed = False
 
     def fault(self, lines: str) -> None:
@@ -131,6 +132,12 @@ def watched(pid: int, data: str) -> Iterator[None]:
             watcher.kill()
 
 
+def registry_in(banner: Iterable[str]) -> str:
+    """Reads the banner up to its first example. With `--no-http` it names no registry."""
+    lines = takewhile(lambda line: " produce clicks " not in line, banner)
+    return next((line.split()[-1] for line in lines if line.startswith("schema registry: ")), "")
+
+
 @contextmanager
 def broker(flags: Sequence[str]) -> Iterator[Broker]:
     with tempfile.TemporaryDirectory(prefix="seedlog-") as data:
@@ -138,7 +145,7 @@ def broker(flags: Sequence[str]) -> Iterator[Broker]:
             if not (found := re.match(r"seedlog is ready on (\S+), ", line)):
                 raise SeedlogError(f"`seedlog dev` has printed no address: {line!r}")
             with watched(process.pid, data):
-                yield Broker(found[1])
+                yield Broker(found[1], registry_in(process.stdout or []))
     if process.returncode != 0:
         raise ended("dev", process.returncode)
 
@@ -147,7 +154,7 @@ def broker(flags: Sequence[str]) -> Iterator[Broker]:
 def cluster(flags: Sequence[str]) -> Iterator[Cluster]:
     with running(["chaos", *flags], {}) as (process, line):
         addresses = json.loads(line)
-        yield (started := Cluster(addresses["bootstrap"], addresses["control"]))
+        yield (started := Cluster(addresses["bootstrap"], addresses["control"], addresses.get("registry", "")))
     # Code 1 is a failed verdict. It is news only after a test that has passed: a mistake as the clients' fixtures end.
     if process.returncode != 0 and (process.returncode != 1 or started._has_passed):
         raise ended("chaos", process.returncode)

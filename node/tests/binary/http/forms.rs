@@ -92,7 +92,7 @@ fn a_produce_takes_the_forms_of_confluents_proxy() {
     let with_schema =
         json!({"value_schema_id": 0, "records": [{"partition": 1.0, "value": "aGk"}]});
     web.post("/topics/t", with_schema.clone())
-        .fails(42206, "no schema");
+        .fails(42206, "a schema needs a Content-Type");
     web.with("Content-Type: application/vnd.kafka.binary.v2+json")
         .post("/topics/t", with_schema)
         .ok();

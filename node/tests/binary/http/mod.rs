@@ -8,6 +8,7 @@ mod dead_letters;
 mod forms;
 mod produce;
 mod queues;
+mod registry;
 mod rights;
 mod search;
 mod slips;

@@ -14,13 +14,14 @@ import { groupsPage } from './groups.js';
 import { brokersBadge, cluster } from './health.js';
 import { loginForm } from './login.js';
 import { partitionPage } from './partition.js';
+import { schemasPage, subjectPage } from './schemas.js';
 import { clock, escapeHidden } from './text.js';
 import { topicPage } from './topic.js';
 import { topicsPage } from './topics.js';
 import { transactionsPage } from './transactions.js';
 import { empty, heading, href } from './widgets.js';
 
-const SECTIONS = ['Cluster', 'Topics', 'Groups', 'Transactions', 'Access'];
+const SECTIONS = ['Cluster', 'Topics', 'Groups', 'Transactions', 'Schemas', 'Access'];
 const PAGES = new Map([
   ['cluster', ['Cluster', clusterPage]],
   ['broker', ['Cluster', brokerPage]],
@@ -30,6 +31,8 @@ const PAGES = new Map([
   ['groups', ['Groups', groupsPage]],
   ['group', ['Groups', groupPage]],
   ['transactions', ['Transactions', transactionsPage]],
+  ['schemas', ['Schemas', schemasPage]],
+  ['subject', ['Schemas', subjectPage]],
   ['access', ['Access', accessPage]],
 ]);
 const notFoundPage = () => ({
@@ -85,7 +88,11 @@ function topBar() {
     h(
       'div',
       h('a.brand', { href: href('cluster') }, h('img', { src: 'icon.svg', alt: '' }), 'Seedlog'),
-      h('nav.tabs', { 'aria-label': 'Sections' }, SECTIONS.map(link)),
+      h(
+        'nav.tabs',
+        { 'aria-label': 'Sections' },
+        SECTIONS.filter((it) => it !== 'Schemas' || cluster.data?.has_registry).map(link),
+      ),
       h(
         'div.tools',
         brokersBadge(),

@@ -1,4 +1,4 @@
-// Keeps the response of one route under /ui/api/ fresh.
+// Keeps the response of one route fresh. A route without a leading slash is under /ui/api/.
 
 import { json } from './api.js';
 import { redraw } from './dom.js';
@@ -29,7 +29,7 @@ export class Poll {
     const began = Date.now();
     if (!document.hidden) {
       try {
-        const data = await json(`/ui/api/${route}`, query?.(), { signal, timeoutMs });
+        const data = await json(route[0] === '/' ? route : `/ui/api/${route}`, query?.(), { signal, timeoutMs });
         if (signal.aborted) return;
         Object.assign(this, { data, error: null, time: Date.now() });
         // The brokers read their offsets early, even if the response then waits for one that is down.

@@ -3,6 +3,7 @@
 
 import { decode, encode, jsonLine, toBase64 } from './bytes.js';
 import { act, h, redraw } from './dom.js';
+import { cluster } from './health.js';
 import { dateTime, distance, whole } from './text.js';
 import { FORMATS, block, preview } from './value.js';
 import { href, input, muted, notice, select } from './widgets.js';
@@ -13,15 +14,18 @@ const HEADER_CHARS_MAX = 4096;
 const KEPT_BYTES_MAX = 32 << 20;
 const HEADER_BYTES = 64;
 
-/** Decodes a record of the API's format binary. Its weight is about its memory in bytes. */
-export const decodeRecord = ({ key, value, headers = [], ...rest }) => ({
+const withSchema = (base64, json, schemaId) =>
+  base64 == null ? null : { ...decode(base64), schemaId, decoded: json && { bytes: encode(json), text: json } };
+
+/** Decodes a record of the API's format binary or binary_decoded. Its weight is about its memory in bytes. */
+export const decodeRecord = ({ key, value, key_decoded, value_decoded, headers = [], ...rest }) => ({
   ...rest,
   weight: headers.reduce(
     (sum, it) => sum + HEADER_BYTES + it.name.length + (it.value?.length ?? 0),
-    (key?.length ?? 0) + (value?.length ?? 0),
+    [key, value, key_decoded, value_decoded].reduce((sum, it) => sum + (it?.length ?? 0), 0),
   ),
-  key: decode(key),
-  value: decode(value),
+  key: withSchema(key, key_decoded, rest.key_schema_id),
+  value: withSchema(value, value_decoded, rest.value_schema_id),
   headers: headers.map(({ name, value }) => ({ name, value: decode(value) })),
 });
 
@@ -38,6 +42,11 @@ export const filterField = (form) =>
   input('Filter', form, 'filter', { class: 'filter', type: 'search', placeholder: 'Text, or user.id = 12' });
 
 export const isolationField = (form) => input('Uncommitted too', form, 'uncommitted', { type: 'checkbox' });
+
+export const schemaField = (form) =>
+  cluster.data?.has_registry && input('Ignore schemas', form, 'raw', { type: 'checkbox' });
+
+export const formatOf = (query) => (query.has('raw') ? 'binary' : 'binary_decoded');
 
 export const isolationOf = (query) => (query.has('uncommitted') ? 'read_uncommitted' : 'read_committed');
 
@@ -86,6 +95,7 @@ function buttons(it, { resend }) {
   return h(
     'div.record-tools',
     value && copying(value.text == null ? 'value as base64' : 'value', () => value.text ?? toBase64(value.bytes)),
+    value?.decoded && copying('decoded value', () => value.decoded.text),
     copying('record', () => jsonLine(it)),
     copying('link', () => link.href),
     button('Download', () => download(`${topic}-${partition}-${offset}`, [it])),
@@ -127,7 +137,11 @@ function row(it, display) {
     'details.record',
     { key: `${it.partition} ${it.offset}`, open: it.isOpen, ontoggle: act((event) => (it.isOpen = event.target.open)) },
     it.views.line,
-    it.isOpen && [buttons(it, display), (it.views.body ??= body(it, display))],
+    it.isOpen && [
+      it.schema_error && notice('warn', `Cannot decode the ${it.schema_error}`),
+      buttons(it, display),
+      (it.views.body ??= body(it, display)),
+    ],
   );
 }
 

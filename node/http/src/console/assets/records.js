@@ -7,12 +7,14 @@ import {
   download,
   filterField,
   fitting,
+  formatOf,
   goTo,
   heldNotice,
   isolationField,
   isolationOf,
   partitionField,
   recordList,
+  schemaField,
 } from './record-list.js';
 import { fromPosition, plural, ranges, toPosition, whole } from './text.js';
 import { empty, failure, input, meter, muted, notice, select } from './widgets.js';
@@ -35,7 +37,7 @@ const bodyOf = (query) => ({
   order: orderOf(query),
   partitions: query.has('partition') ? [query.get('partition')] : null,
   isolation: isolationOf(query),
-  format: 'binary',
+  format: formatOf(query),
 });
 
 async function step(topic, it) {
@@ -101,7 +103,7 @@ export function recordsTab(topic, display) {
     query = to;
     for (const name of ['partition', 'filter', 'start', 'end']) form[name] = query.get(name) ?? '';
     [form.start, form.end] = [form.start, form.end].map(fromPosition);
-    Object.assign(form, { order: orderOf(query), uncommitted: query.has('uncommitted') });
+    Object.assign(form, { order: orderOf(query), uncommitted: query.has('uncommitted'), raw: query.has('raw') });
     search = { id: performance.now(), body: bodyOf(query), records: [], offline: [], matched: 0, searched: 0 };
     step(topic, search);
   }
@@ -143,6 +145,7 @@ export function recordsTab(topic, display) {
         input('Before', form, 'end', POSITION),
         select('Order', form, 'order', ORDERS),
         isolationField(form),
+        schemaField(form),
         h('button.primary', 'Search'),
       ),
       search.offline.length > 0 &&

@@ -6,12 +6,14 @@ import {
   decodeRecord,
   filterField,
   fitting,
+  formatOf,
   goTo,
   heldNotice,
   isolationField,
   isolationOf,
   partitionField,
   recordList,
+  schemaField,
 } from './record-list.js';
 import { plural, whole } from './text.js';
 import { badge, empty, failure, muted, notice } from './widgets.js';
@@ -84,7 +86,12 @@ async function follow(it) {
       const headers = it.lastId ? { 'Last-Event-ID': it.lastId } : {};
       const response = await request(
         `${topicPath(it.topic)}/events`,
-        { format: 'binary', partitions: it.indexes, filter: it.query.get('filter'), isolation: isolationOf(it.query) },
+        {
+          format: formatOf(it.query),
+          partitions: it.indexes,
+          filter: it.query.get('filter'),
+          isolation: isolationOf(it.query),
+        },
         { headers, signal },
       );
       Object.assign(it, { state: 'live', error: null });
@@ -110,7 +117,7 @@ export function tailTab(topic, display, partitionCount) {
   function open(query = tail.query) {
     close();
     Object.assign(form, { partition: query.get('partition') ?? '', filter: query.get('filter') ?? '' });
-    form.uncommitted = query.has('uncommitted');
+    Object.assign(form, { uncommitted: query.has('uncommitted'), raw: query.has('raw') });
     const isCut = !form.partition && partitionCount() > PARTITIONS_MAX;
     const indexes = isCut ? [...Array(PARTITIONS_MAX).keys()].join() : form.partition || null;
     tail = { topic, query, indexes, isCut, records: [], offsets: {}, count: 0 };
@@ -145,6 +152,7 @@ export function tailTab(topic, display, partitionCount) {
         filterField(form),
         partitionField(form, partitions.length, partitions.length > PARTITIONS_MAX ? `0–${PARTITIONS_MAX - 1}` : 'All'),
         isolationField(form),
+        schemaField(form),
         h('button.primary', 'Apply'),
         h('button', { type: 'button', onclick: act(toggle[1]) }, toggle[0]),
         h('span.tools', muted(`${plural(count, 'record')} received`), badge(...STATES[state])),

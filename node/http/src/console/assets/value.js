@@ -36,11 +36,16 @@ function formatOf(data, wanted) {
   return isBinary ? 'hex' : 'json';
 }
 
-export function preview(data, wanted = 'auto', most = PREVIEW_MAX) {
+/** What the registry has decoded stands in for the bytes, unless the viewer wants those. */
+const readable = (data, wanted) =>
+  data?.decoded && ['auto', 'json'].includes(wanted) ? { ...data.decoded, schemaId: data.schemaId } : data;
+
+export function preview(stored, wanted = 'auto', most = PREVIEW_MAX) {
+  const data = readable(stored, wanted);
   if (!data?.bytes.length) return muted(h('i', data ? 'empty' : 'null'));
   const format = formatOf(data, wanted);
   if (format === 'number') return String(numbers(data)[0][1]);
-  const id = schemaId(data);
+  const id = data.schemaId ?? schemaId(data);
   const text = format === 'hex' ? hex(data.bytes.subarray(0, most)) : textOf(data, 4 * most);
   return [
     id && muted(`schema ${id} `),
@@ -51,7 +56,7 @@ export function preview(data, wanted = 'auto', most = PREVIEW_MAX) {
 }
 
 /** The tree of a JSON text, or null. Numbers stay as written, so none is rounded. */
-function jsonTree(text) {
+export function jsonTree(text) {
   try {
     JSON.parse(text);
   } catch {
@@ -91,9 +96,10 @@ function hexRows({ bytes }) {
 }
 
 /** A whole key or value, below its title. */
-export function block(title, data, wanted) {
+export function block(title, stored, wanted) {
+  const data = readable(stored, wanted);
   if (!data?.bytes.length) return [h('h3', title), h('pre', preview(data))];
-  const [format, text, id] = [formatOf(data, wanted), textOf(data, SHOWN_MAX), schemaId(data)];
+  const [format, text, id] = [formatOf(data, wanted), textOf(data, SHOWN_MAX), data.schemaId ?? schemaId(data)];
   const isCut = data.bytes.length > SHOWN_MAX / (format === 'hex' ? 4 : 1);
   const tree = format === 'json' && !isCut && jsonTree(text);
   const lines = {
@@ -102,7 +108,7 @@ export function block(title, data, wanted) {
   }[format];
   const kind = tree ? 'JSON' : lines ? format : 'text';
   return [
-    h('h3', title, ' ', muted(`${kind} · ${size(data.bytes.length)} `), id && badge('info', `schema id ${id}`)),
+    h('h3', title, ' ', muted(`${kind} · ${size(stored.bytes.length)} `), id && badge('info', `schema id ${id}`)),
     h('pre', tree || (lines?.() ?? text.split('\n').map((it, nth) => [nth > 0 && h('br'), it]))),
     isCut && h('small.muted', 'This is only the beginning. A copy or a download has all of it.'),
   ];

@@ -1,0 +1,121 @@
+//! Sends requests to an HTTP server, with or without TLS. It follows no redirect, and the caller bounds the time.
+
+use std::error::Error;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::http1::{handshake, SendRequest};
+use hyper::header::{HOST, USER_AGENT};
+use hyper::http::request::Builder;
+use hyper::{Method, Request, Response, Uri};
+use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
+use rustls::ClientConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use crate::config::listeners::HostPort;
+use crate::tls::errors::describe_io;
+
+pub type Failure = Box<dyn Error>;
+
+/// A URL of HTTP or HTTPS, without a user or a password.
+#[derive(Clone, Debug)]
+pub struct Url {
+    pub uri: Uri,
+    pub address: HostPort,
+    name: ServerName<'static>,
+}
+
+impl Url {
+    pub fn parse(text: &str) -> Option<Url> {
+        let uri: Uri = text.parse().ok()?;
+        let port = [("http", 80), ("https", 443)]
+            .into_iter()
+            .find(|it| uri.scheme_str() == Some(it.0))?
+            .1;
+        let authority = uri.authority().filter(|it| !it.as_str().contains('@'))?;
+        let address = if authority.as_str() == authority.host() {
+            format!("{authority}:{port}")
+        } else {
+            authority.to_string()
+        };
+        let address = HostPort::parse(&address).ok()?;
+        let name = address.host.clone().try_into().ok()?;
+        Some(Url { uri, address, name })
+    }
+
+    pub fn has_tls(&self) -> bool {
+        self.uri.scheme_str() == Some("https")
+    }
+
+    fn authority(&self) -> &str {
+        self.uri.authority().map_or("", |it| it.as_str())
+    }
+
+    /// The URL for a message. The query may have a secret.
+    pub fn without_query(&self) -> String {
+        format!(
+            "{}://{}{}",
+            self.uri.scheme_str().unwrap_or_default(),
+            self.authority(),
+            self.uri.path()
+        )
+    }
+
+    /// Begins a request to this server. `target` is a path with its query.
+    pub fn request(&self, method: Method, target: &str) -> Builder {
+        let request = Request::builder()
+            .method(method)
+            .uri(target)
+            .header(HOST, self.authority());
+        request.header(USER_AGENT, concat!("seedlog/", env!("CARGO_PKG_VERSION")))
+    }
+
+    pub async fn connect(&self, tls: Option<Arc<ClientConfig>>) -> Result<Connection, Failure> {
+        let tcp = TcpStream::connect((&self.address.host[..], self.address.port)).await?;
+        tcp.set_nodelay(true)?;
+        match tls {
+            None => Connection::over(tcp).await,
+            Some(config) => {
+                let stream = TlsConnector::from(config)
+                    .connect(self.name.clone(), tcp)
+                    .await;
+                Connection::over(stream.map_err(|it| describe_io(&it))?).await
+            }
+        }
+    }
+}
+
+/// It carries one request after the other, and closes when it is dropped.
+pub struct Connection(SendRequest<String>);
+
+impl Connection {
+    async fn over(
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    ) -> Result<Connection, Failure> {
+        let (sender, connection) = handshake(TokioIo::new(stream)).await?;
+        // A response reports its own errors. Many servers close without TLS's alert, which fails only the connection.
+        tokio::spawn(connection);
+        Ok(Connection(sender))
+    }
+
+    pub async fn send(&mut self, request: Request<String>) -> Result<Response<Incoming>, Failure> {
+        self.0.ready().await?;
+        Ok(self.0.send_request(request).await?)
+    }
+}
+
+pub async fn read_body(response: Response<Incoming>, bytes_max: usize) -> Result<Vec<u8>, Failure> {
+    let (mut body, mut bytes) = (response.into_body(), Vec::new());
+    while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
+        bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+        if bytes.len() > bytes_max {
+            return Err(format!("the response is larger than {} MiB", bytes_max >> 20).into());
+        }
+    }
+    Ok(bytes)
+}
