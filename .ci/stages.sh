@@ -125,7 +125,9 @@ stage queues everything "share groups with real clients and tools, beside Kafka,
   'broker; held 11 "clients and stories" 1200 .ci/queues/run'
 stage http all_but_pages "the HTTP API against its OpenAPI document, while brokers fail, and at its limits" \
   'broker; held 20 "checks and limits" 900 .ci/http/run'
-stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 33 steps 900 .ci/console/run'
+stage registry all_but_pages "the schema registry with real clients, beside Java Avro and protoc, and under faults" \
+  'broker; held 13 "clients, comparisons and runs" 1500 .ci/registry/run'
+stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 36 steps 900 .ci/console/run'
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
   'broker; held 80 "mistakes, runs and recipes" 2700 .ci/chaos/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'
@@ -138,5 +140,5 @@ fuzz() {
   cargo +nightly --version > /dev/null 2>&1 || rustup toolchain install nightly --profile minimal
   logged fuzz timeout 5400 .ci/fuzz/run --fixed 100000 -j 2
   [ "$(grep -c ': found after' "$scratch/fuzz")" = 2 ] || { echo "   a planted bug was not found"; exit 1; }
-  counted 14 "$(grep -c '| held$' "$scratch/fuzz")" "runs of decoders"
+  counted 15 "$(grep -c '| held$' "$scratch/fuzz")" "runs of decoders"
 }

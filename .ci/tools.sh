@@ -34,12 +34,12 @@ maven() {
 # build_java JARS CLASSES SOURCE...
 build_java() { javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$1/*" -d "$2" "${@:3}"; }
 
-# build_go FOLDER PROGRAM also checks the formatting.
+# build_go FOLDER PROGRAM also checks the formatting. With `cgo=1` it may link C.
 build_go() (
   PATH=$PATH:/usr/local/go/bin
   command -v go >/dev/null || { echo "go is neither on PATH nor in /usr/local/go/bin"; exit 1; }
   cd "$1"
   [ -z "$(gofmt -l .)" ] || { gofmt -d .; exit 1; }
   # Without optimisation the first build is much shorter.
-  CGO_ENABLED=0 go build -buildvcs=false -gcflags='all=-N -l' -o "$2" .
+  CGO_ENABLED=${cgo:-0} go build -buildvcs=false -gcflags='all=-N -l' -o "$2" .
 )

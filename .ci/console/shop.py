@@ -107,7 +107,8 @@ def shop(binary: str, folder: Path, listed_origin: str) -> Iterator[Shop]:
         urls[node] = Urls(*(f"http://{it}" for it in (console, login, bare)))
         sasl_addresses.append(sasl)
         broker.options += [
-            f"--listener=http://{console}?console&admin&origins={listed_origin}", f"--listener=bare://{bare}?http",
+            f"--listener=http://{console}?console&admin&registry&origins={listed_origin}",
+            f"--listener=bare://{bare}?http",
             f"--listener=login://{login}?http&console&admin&sasl=PLAIN+OAUTHBEARER",
             f"--listener=sasl://{sasl}?sasl=PLAIN", f"--audit-log={folder}/audit-{node}"]
     with brokers, ExitStack() as clients:

@@ -7,6 +7,7 @@ import actions
 import logs
 import origins
 import pages
+import schemas
 import search
 import users
 from shop import shop
@@ -24,7 +25,7 @@ def main(binary: str, class_path: str, folder: Path) -> None:
             logs.run(browser, running.urls[1].console)
             viewer = Viewer(browser, running.urls[1].console)
             walk = (pages.cluster, pages.broker, pages.topics, pages.records, search.run, pages.tail,
-                    pages.groups, pages.queues)
+                    schemas.run, pages.groups, pages.queues)
             try:
                 for step in (*walk, pages.transactions, pages.failures):
                     step(viewer, running)

@@ -1,11 +1,12 @@
-//! The fuzz targets for tokens and certificate subjects.
+//! The fuzz targets for tokens, certificate subjects and schemas.
 //!
-//! An instrumented build of the node's crates is slow, so this crate includes only the module that parses.
+//! An instrumented build of the node's crates is slow, so this crate includes only the code that parses.
 //! `node/tests/decoders.rs` runs the same targets without libFuzzer.
 
 #[path = "../../base/src/security/mod.rs"]
 pub(crate) mod security;
 
+mod schemas;
 mod subjects;
 mod tokens;
 
@@ -26,5 +27,12 @@ pub const TARGETS: &[Target] = &[
         // Only a mapping rule needs this much, for the states and groups of its pattern.
         memory: 16 << 20,
         memory_per_byte: 256,
+    },
+    Target {
+        name: "schemas",
+        run: schemas::run,
+        // Items of an array may take no bytes, and still fill the largest JSON.
+        memory: 96 << 20,
+        memory_per_byte: 1_024,
     },
 ];
