@@ -25,9 +25,9 @@ from table import new_table, print_table, rotated
 RUNS, PARTITIONS, SECONDS = 3, 200, 10
 
 
-def fill(binary: Path, address: str, records: int) -> None:
-    run(binary, "topic", "create", "events", f"--partitions={PARTITIONS}", "-b", address)
-    argv = [str(binary), "produce", "events", "-K", "\t", "-b", address]
+def fill(binary: Path, address: str, topic: str, records: int, *options: str) -> None:
+    run(binary, "topic", "create", topic, f"--partitions={PARTITIONS}", "-b", address)
+    argv = [str(binary), "produce", topic, "-K", "\t", "-b", address, *options]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, text=True) as producer:
         assert producer.stdin
         rest = '"action":"click","page":"/items/42","agent":"Mozilla/5.0 (X11; Linux x86_64)"'
@@ -35,13 +35,13 @@ def fill(binary: Path, address: str, records: int) -> None:
     assert producer.returncode == 0
 
 
-def search(port: int, stop: threading.Event) -> int:
+def search(port: int, stop: threading.Event, topic: str = "events", **fields: str) -> int:
     """Returns the number of matches."""
-    body: dict[str, object] = {"filter": "user.id = 12", "order": "newest"}
+    body: dict[str, object] = {"filter": "user.id = 12", "order": "newest", **fields}
     found = 0
     with closing(HTTPConnection("127.0.0.1", port)) as connection:
         while not stop.is_set():
-            connection.request("POST", "/topics/events/records:search", json.dumps(body))
+            connection.request("POST", f"/topics/{topic}/records:search", json.dumps(body))
             page = json.loads(connection.getresponse().read())
             found += len(page["records"])
             body["cursor"] = page["cursor"]
@@ -76,7 +76,7 @@ def main() -> None:
     arguments = parser.parse_args()
     binary, port, table = arguments.binary.resolve(), free_port(), new_table()
     with tempfile.TemporaryDirectory(dir=TARGET) as name, dev(binary, Path(name), f"--http-port={port}") as broker:
-        fill(binary, broker.addr, arguments.records)
+        fill(binary, broker.addr, "events", arguments.records)
         os.sync()
         began = time.monotonic()
         found = search(port, threading.Event())
