@@ -28,7 +28,6 @@ def fill(shop: Shop) -> None:
 def records(viewer: Viewer) -> None:
     viewer.open("topic", name="bills", filter="id > 1")
     expect(viewer.values).to_contain_text([f'{{"id":{ID},"note":"<img'])
-    viewer.values.click()
     expect(viewer.page.locator(".record-body")).to_contain_text("schema id")
     viewer.check("decoded")
     viewer.open("topic", name="bills", raw="true")
@@ -39,7 +38,6 @@ def records(viewer: Viewer) -> None:
 def sends(viewer: Viewer, shop: Shop) -> None:
     viewer.open("topic", name="bills", filter="id > 1")
     expect(viewer.values).to_have_count(1)
-    viewer.values.click()
     viewer.press("Edit and send")
     value = viewer.page.locator("[name=value]")
     edited = value.input_value().replace('"note":"', '"note":"again')
