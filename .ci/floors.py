@@ -19,7 +19,7 @@ FLOORS = {
     "handle": 5,
     "http": 10,
     "net": 228,
-    "node": 300,
+    "node": 340,
     "offline": 3,
     "schema": 44,
     "server": 33,

@@ -36,6 +36,7 @@ class Node:
         self.broker.log, self.broker.out = ROOT / f"log-{node}", ROOT / f"out-{node}"
         tls = f"tls&cert={ROOT}/broker.pem&key={ROOT}/broker.pem"
         self.broker.options += [f"--metrics-port={port}", f"--listener=secure://127.0.0.1:0?{tls}"]
+        self.broker.options.append("--listener=registry://127.0.0.1:0?registry")
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", self.disk], check=True)
 
     def events(self, event: str, **fields: object) -> list[Any]:
