@@ -26,7 +26,7 @@ DIFFERENT: dict[str, tuple[object, str]] = {
     "reject a record again": (0, "A repeated acknowledgement is confirmed"),
     "behind a slow record": ({0: Fetched(acquired=((100, 189, 1),))}, "One slow record does not stop a partition"),
     "acknowledge without a session": (INVALID_RECORD_STATE, "ShareAcknowledge needs no session"),
-    "a session epoch out of turn": ({0: Fetched(acquired=((2, 2, 1),))}, "Session epochs are not compared"),
+    "a session epoch out of turn": ("a new record", "Session epochs are not compared"),
 }
 
 
@@ -156,7 +156,10 @@ def sessions(new: Callable[..., Scene]) -> Steps:
     other.connection.close()
     one.session_epoch = 0
     yield "a lost connection releases", released_record(one)
-    yield "a session epoch out of turn", one.fetch({0: []}, 1, session_epoch=99)
+    # Its offset depends on how many fetches came before the broker noticed the lost connection.
+    found = one.fetch({0: []}, 1, session_epoch=99)
+    is_new = isinstance(found, dict) and [it[2] for it in found.get(0, Fetched()).acquired] == [1]
+    yield "a session epoch out of turn", "a new record" if is_new else found
 
 
 def responses(binary: str, port: int) -> dict[str, object]:
