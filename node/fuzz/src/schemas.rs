@@ -50,7 +50,10 @@ fn pair(runner: &mut dyn Runner, schema_type: SchemaType, texts: [&[u8]; 2]) {
     let stored = schema(schema_type, parsed.text.as_bytes());
     let again = runner.parse(&stored, true).expect("a stored text is valid");
     assert_eq!((again.text, again.normal), (parsed.text, parsed.normal));
-    assert_eq!(runner.compare(&one, &stored), Ok(Vec::new()));
+    // An Avro field whose alias names another field is ambiguous, as it is for Java.
+    for problem in runner.compare(&one, &stored).expect("valid schemas") {
+        assert!(problem.contains("several written fields"), "{problem}");
+    }
     drop(runner.compare(&one, &other));
 }
 
