@@ -8,7 +8,7 @@
 //! | [`PROCESS`] | Stamps, lock, listener, standard streams, the main runtime |
 //! | [`PER_SHARD`] per shard | Its runtime, its disk threads, its journal and checkpoints |
 //! | [`TO_WRITE_THROUGH`] per data shard | The write-through threads |
-//! | A quarter of the rest, up to [`SEGMENTS_MAX`] | Open segments and batch indexes, split evenly between the background threads. The metadata shard has none, and deletion takes their part. |
+//! | A quarter of the rest, up to [`SEGMENTS_MAX`] | Open segments and batch indexes, split evenly between the background threads. The metadata shard has none, and deletion takes their part. The schema registry takes its pipes from here. |
 //! | The remainder | Client sockets |
 
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
@@ -54,6 +54,18 @@ impl Descriptors {
             sockets: rest.saturating_sub(per_thread * threads),
         }
     }
+
+    /// Sets `count` descriptors aside. The open segments give way first: a segment can be opened again, but a client
+    /// without a socket is not served.
+    pub fn set_aside(self, count: u64, shards: u16) -> Descriptors {
+        let threads = (u64::from(shards) * BACKGROUND as u64).max(1);
+        let of_each = count.div_ceil(threads).min(self.per_thread as u64 - 1);
+        Descriptors {
+            per_thread: self.per_thread - of_each as usize,
+            sockets: (self.sockets + of_each * threads).saturating_sub(count),
+            ..self
+        }
+    }
 }
 
 /// Raises the soft limit on open files to the hard limit, if the system allows it. Returns the resulting limit.
@@ -96,6 +108,16 @@ mod tests {
                 (limit, per_thread, sockets),
                 "{limit} for {shards} shards"
             );
+        }
+    }
+
+    #[test]
+    fn segments_give_way_before_sockets() {
+        for (limit, count, per_thread, sockets) in
+            [(256, 0, 10, 132), (256, 8, 8, 132), (100, 8, 1, 4)]
+        {
+            let left = Descriptors::divide(limit, 2).set_aside(count, 2);
+            assert_eq!((left.per_thread, left.sockets), (per_thread, sockets));
         }
     }
 

@@ -135,11 +135,12 @@ impl Options {
             .metrics
             .map_or(0, |_| seedlog_http::metrics::DESCRIPTORS)
             + u64::from(self.has_http()) * seedlog_http::server::DESCRIPTORS
-            + u64::from(self.has_registry()) * seedlog_http::server::REGISTRY_DESCRIPTORS
             + self
                 .with_peers()
                 .map_or(0, |it| peers::descriptors(&it.me, bulk_links));
-        let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
+        let pipes = u64::from(self.has_registry()) * seedlog_http::server::REGISTRY_DESCRIPTORS;
+        let files = Descriptors::divide(share.saturating_sub(apart), running + 1)
+            .set_aside(pipes, running + 1);
         match files.sockets {
             0 => Err(ServerError::TooFewFiles {
                 limit: raise_open_files(),
