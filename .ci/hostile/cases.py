@@ -381,11 +381,14 @@ def behind_unread(broker, full):
 
 def one_byte_elements(broker, full):
     asks = arrays_of_one_byte(4 * MIB)
-    made = []
-    for key, version, body in asks:
-        made.append(connect(broker.port))
-        in_background(lambda c=made[-1], f=frame(key, version, 1, body, flexible=True): c.sendall(f))
-    shut = [closed(connection) for connection in made]
+    shut = []
+    # The bound is on decoding. All frames at once could lawfully fill the pool for frames, which is twice as large.
+    for first in range(0, len(asks), 4):
+        made = []
+        for key, version, body in asks[first:first + 4]:
+            made.append(connect(broker.port))
+            in_background(lambda c=made[-1], f=frame(key, version, 1, body, flexible=True): c.sendall(f))
+        shut += [closed(connection) for connection in made]
     assert all(shut), f"still open: {[asks[i][:2] for i, done in enumerate(shut) if not done]}"
     return f"{len(asks)} frames of 4 MiB refused"
 
