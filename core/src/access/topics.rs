@@ -9,7 +9,7 @@ use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::image::{fold_name, is_reserved, AUTHORIZER_MODE, SCHEMAS_TOPIC, SUPER_USERS};
 use crate::metadata::{decide_name, COLLIDES};
-use crate::principal::Identity;
+use crate::principal::Principal;
 
 /// The state that the check of a Metadata request passes to its filter.
 #[derive(Clone, Debug)]
@@ -129,7 +129,7 @@ impl Guarded for CreateTopicsRequest {
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         Verdict::each(&mut self.topics, |it| {
-            if is_reserved(&it.name) && *rights.identity() != Identity::BROKER {
+            if is_reserved(&it.name) && rights.identity().principal != Principal::BROKER {
                 let why = "this name is reserved for the schema registry";
                 return Some(it.refused(ErrorCode::InvalidTopic, why));
             }
@@ -206,10 +206,12 @@ impl Guarded for DeleteTopicsRequest {
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         let may_delete_all = rights.has_on_cluster(Delete);
         Verdict::each(&mut self.topics, |it| {
-            let refusal = (!may_delete_all).then(|| refuse_deletion(rights, it));
-            refusal
-                .flatten()
-                .or_else(|| refuse_emptying_registry(rights, it))
+            if !may_delete_all {
+                if let Some(refusal) = refuse_deletion(rights, it) {
+                    return Some(refusal);
+                }
+            }
+            refuse_emptying_registry(rights, it)
         })
     }
 

@@ -26,5 +26,5 @@ pub(crate) fn is_internal(name: &str) -> bool {
 
 /// Whether a topic of this name would be [`SCHEMAS_TOPIC`], or collide with it.
 pub(crate) fn is_reserved(name: &str) -> bool {
-    name.len() == SCHEMAS_TOPIC.len() && name.replace('.', "_") == SCHEMAS_TOPIC
+    name.len() == SCHEMAS_TOPIC.len() && super::fold_name(name) == SCHEMAS_TOPIC
 }

@@ -92,8 +92,12 @@ fn aborts(request: WriteTxnMarkersRequest) -> Topics {
 }
 
 /// Returns the response under construction, and the parts to send to shards. Partitions that are unknown or refused
-/// already have their error in the response. `is_own` marks a Produce of the broker itself.
-pub fn split(image: &Image, request: Request, is_own: bool) -> (PartialResponse, Parts) {
+/// already have their error in the response. `is_own` tells whether this is a Produce of the broker itself.
+pub fn split(
+    image: &Image,
+    request: Request,
+    is_own: impl Fn() -> bool,
+) -> (PartialResponse, Parts) {
     let options = RequestOptions::of(&request);
     let mut partial = PartialResponse::new(&request);
     let Some((api, topics)) = partition_requests(request) else {
@@ -111,8 +115,9 @@ pub fn split(image: &Image, request: Request, is_own: bool) -> (PartialResponse,
     for (at, (mut topic, parts)) in topics.into_iter().enumerate() {
         let count = parts.len();
         let known = image.resolve(&topic, options.by_id);
-        let internal = known
-            .is_ok_and(|(_, it)| is_internal(it.name()) && !(is_own && it.name() == SCHEMAS_TOPIC));
+        let internal = known.is_ok_and(|(_, it)| {
+            is_internal(it.name()) && !(it.name() == SCHEMAS_TOPIC && is_own())
+        });
         for (nth, (index, part)) in parts.into_iter().enumerate() {
             let slot = partial.slots.len() as u32;
             partial.slots.push((index, None));

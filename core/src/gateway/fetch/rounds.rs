@@ -111,7 +111,7 @@ impl Gateway {
         let min_bytes = min_bytes.min(max_bytes);
         let rack = std::mem::take(&mut request.rack_id);
         let takes_any_replica = request.replica_id == FetchRequest::ANY_REPLICA;
-        let (partial, mut parts) = split(turn.image, Request::Fetch(request), false);
+        let (partial, mut parts) = split(turn.image, Request::Fetch(request), || false);
         Cluster::of(turn).choose_followers(&rack, self.addresses(turn, in_flight.conn), &mut parts);
         if takes_any_replica {
             serve_as_follower(turn, &mut parts);

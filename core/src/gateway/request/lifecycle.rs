@@ -14,6 +14,7 @@ use crate::gateway::Gateway;
 use crate::ids::ShardId;
 use crate::image::SECURITY_SINCE;
 use crate::metadata::security;
+use crate::principal::Principal;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -147,12 +148,13 @@ impl Gateway {
             _ => (false, None),
         };
         let produced = producer_and_batches(&request);
-        let is_broker = |conn| {
-            self.conns.get(conn).is_some_and(|it| {
-                it.login.identity().principal == crate::principal::Principal::BROKER
-            })
+        let is_own = || {
+            let identity = self
+                .conns
+                .get(&in_flight.conn)
+                .map(|it| it.login.identity());
+            in_flight.produce && identity.is_some_and(|it| it.principal == Principal::BROKER)
         };
-        let is_own = in_flight.produce && is_broker(&in_flight.conn);
         let (partial, parts) = split(turn.image, request, is_own);
         if let Some((producer_id, _)) = produced.filter(|(_, batches)| parts.len() < *batches) {
             turn.broadcast(&ShardMessage::Misdirected(producer_id));

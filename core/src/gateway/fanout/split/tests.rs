@@ -142,7 +142,7 @@ fn is_scheduled(topics: &[(&str, &[(i32, i64)])]) -> Vec<(String, Vec<(i32, i16)
         timeout_ms: -1,
         isolation: 0,
     };
-    let (mut partial, parts) = split(&image(), Request::ListOffsets(request), false);
+    let (mut partial, parts) = split(&image(), Request::ListOffsets(request), || false);
     let asked: Vec<u32> = parts.iter().map(|(slot, _, _)| *slot).collect();
     for slot in asked {
         let index = partial.slots[slot as usize].0;
@@ -200,7 +200,7 @@ fn a_partition_that_list_offsets_names_twice_is_refused_once_and_not_looked_up()
 type Shown = (Vec<(String, Vec<i32>)>, Vec<PartitionRequest>);
 
 fn shown(request: Request) -> Shown {
-    let (partial, parts) = split(&image(), request, false);
+    let (partial, parts) = split(&image(), request, || false);
     let mut slots = partial.slots.iter().map(|(index, _)| *index);
     let topics = partial.topics.iter();
     let topics = topics.map(|(topic, count)| {
