@@ -93,6 +93,36 @@ fn unused_member_ids_keep_no_member_out() {
 }
 
 #[test]
+fn members_that_never_got_their_ids_keep_no_member_out() {
+    let broker = &mut coordinator(&[]);
+    let mut request = join_of("g", 1);
+    // Each member takes about 80 KB, and a group may have 256 KiB.
+    request.client.id = "c".repeat(20_000);
+    let first = ask!(broker, JoinGroup, request.clone());
+    let sync = SyncGroupRequest {
+        group_id: "g".into(),
+        generation_id: first.generation_id,
+        member_id: first.member_id.clone(),
+        ..Default::default()
+    };
+    assert_eq!(ask!(broker, SyncGroup, sync).error, ErrorCode::None);
+    let retries =
+        Vec::from_iter((2..10).map(|it| broker.send(it, Request::JoinGroup(request.clone()))));
+    request.member_id = first.member_id;
+    assert_eq!(ask!(broker, JoinGroup, request).error, ErrorCode::None);
+    let errors = Vec::from_iter(
+        retries
+            .into_iter()
+            .map(|it| match broker.take_response(it) {
+                Some(Response::JoinGroup(it)) => it.error,
+                other => panic!("{other:?}"),
+            }),
+    );
+    assert_eq!(errors.last(), Some(&ErrorCode::None), "{errors:?}");
+    assert!(errors.contains(&ErrorCode::UnknownMemberId), "{errors:?}");
+}
+
+#[test]
 fn a_classic_group_whose_records_would_not_fit_becomes_no_consumer_group() {
     // A member's three records take 90 KB, and a group may have 256 KiB.
     let group = "g".repeat(30_000);

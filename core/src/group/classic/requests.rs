@@ -53,7 +53,10 @@ impl ClassicGroup {
         } else {
             id.clone()
         };
-        let member = member_of(request, member_id);
+        let member = Member {
+            may_lack_id: id.is_empty() && instance.is_none(),
+            ..member_of(request, member_id)
+        };
         let held = before.map_or(0, Member::bytes);
         let more = member.bytes().saturating_sub(held);
         let is_known = before.is_some();
@@ -79,16 +82,32 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Forgets pending ids other than `own` until `more` bytes fit, and returns whether they do. While the log cannot commit,
-    /// each retry of a client leaves such an id, and none expires. A client whose id is forgotten asks for a new one.
+    /// Forgets ids other than `own` that no client may know, until `more` bytes fit. Returns whether they do.
+    ///
+    /// While the log cannot commit, each retry of a client leaves a pending id, or before version 4 a member, and none
+    /// expires. A client whose id is forgotten asks for a new one.
     fn make_room(&mut self, step: &mut Step, own: &str, more: u64) -> bool {
+        let count = self.members.len();
         while !step.has_capacity(self.bytes, more) {
-            let Some(id) = self.pending.iter().find(|it| *it != own).cloned() else {
-                return false;
-            };
-            self.forget_pending(step, &id);
+            // Removing a member does not help if it is the shard's memory that is full.
+            let mut members = self
+                .members
+                .iter()
+                .take_while(|_| step.has_capacity(0, more));
+            if let Some(id) = self.pending.iter().find(|it| *it != own).cloned() {
+                self.forget_pending(step, &id);
+            } else if let Some((id, _)) = members.find(|(id, it)| it.may_lack_id && *id != own) {
+                let id = id.clone();
+                step.note_cause(RebalanceCause::SessionTimeout, &id);
+                self.remove(step, &id, ErrorCode::UnknownMemberId);
+            } else {
+                break;
+            }
         }
-        true
+        if self.members.len() < count {
+            self.rebalance(step);
+        }
+        step.has_capacity(self.bytes, more)
     }
 
     /// Responds with MEMBER_ID_REQUIRED, so that a client's retries do not each create a member (KIP-394).
@@ -187,6 +206,9 @@ impl ClassicGroup {
         let id = &request.member_id;
         let instance = request.group_instance_id.as_deref();
         self.check_generation(id, instance, request.generation_id)?;
+        if let Some(member) = self.members.get_mut(id) {
+            member.may_lack_id = false;
+        }
         check_protocol(request, &self.protocol_type, self.protocol.as_deref())?;
         if self.phase == Phase::PreparingRebalance {
             return Err(ErrorCode::RebalanceInProgress);
