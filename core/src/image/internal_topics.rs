@@ -24,7 +24,13 @@ pub(crate) fn is_internal(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name)
 }
 
+/// Replaces '.' with '_', because metric names do not distinguish them. Two topics must not have the same folded name
+/// (Kafka's `Topic.unifyCollisionChars`).
+pub fn fold_name(name: &str) -> String {
+    name.replace('.', "_")
+}
+
 /// Whether a topic of this name would be [`SCHEMAS_TOPIC`], or collide with it.
 pub(crate) fn is_reserved(name: &str) -> bool {
-    name.len() == SCHEMAS_TOPIC.len() && super::fold_name(name) == SCHEMAS_TOPIC
+    name.len() == SCHEMAS_TOPIC.len() && fold_name(name) == SCHEMAS_TOPIC
 }

@@ -25,8 +25,8 @@ pub(crate) mod topic_config;
 pub use config_keys::{broker_name_of, LISTED_CONFIGS};
 pub use dead_letters::DeadLetterConfig;
 pub use group_config::GroupConfig;
+pub use internal_topics::{fold_name, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 pub(crate) use internal_topics::{is_internal, is_reserved};
-pub use internal_topics::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 pub use numeric_configs::is_cluster_config;
 pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{
@@ -42,6 +42,6 @@ pub use security_records::{
     SECURITY_SINCE,
 };
 pub(crate) use share_config::ShareConfig;
-pub use state::{fold_name, Image, Topic};
+pub use state::{Image, Topic};
 pub use throttles::ThrottleKeys;
 pub use topic_config::TopicConfig;

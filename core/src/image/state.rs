@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::balancing::{self, is_on};
-use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use super::internal_topics::{fold_name, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use super::numeric_configs::{is_cluster_config, BROKER_SESSION};
 use super::record::{
     value_of, DeletedEpochRecord, TransactionsRecord, DELETED_EPOCH_SINCE, SHARE_FEATURE,
@@ -51,12 +51,6 @@ pub struct Image {
     partitions: u64,
     topic_bytes: u64,
     security: Security,
-}
-
-/// Replaces '.' with '_', because metric names do not distinguish them. Two topics must not have the same folded name
-/// (Kafka's `Topic.unifyCollisionChars`).
-pub fn fold_name(name: &str) -> String {
-    name.replace('.', "_")
 }
 
 impl Topic {
