@@ -84,9 +84,10 @@ impl Queues {
             };
             if !has_left && !planted!(turn, WithheldRecordsSpendAttempts) {
                 hosted.take_back(&ranges, fetch);
-            } else if let Some((queue, cx)) = hosted.attempts(self.clock.time(), &mut self.report) {
-                let until = cx.now.plus_millis(cx.config.lock_ms);
-                queue.advance(&ranges, fetch, &SpanState::Locked(worker.clone(), until));
+            } else if let Some((queue, mut cx)) =
+                hosted.attempts(self.clock.time(), &mut self.report)
+            {
+                queue.deliver(&ranges, fetch, worker, &mut cx);
             }
             self.touched.insert(key);
         }

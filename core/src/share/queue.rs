@@ -1,6 +1,7 @@
 //! One group's state for one partition: which offsets are done, and the delivery counts and locks of the open ones.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -276,30 +277,45 @@ impl Queue {
         (acquired, is_complete)
     }
 
-    /// Calls `change` for the offsets that [`Queue::acquire`] has returned to this fetch, and that it still has.
+    /// Calls `change` for the offsets that [`Queue::acquire`] has returned to this fetch, and that it still has. They are
+    /// done unless it returns true.
     fn update_acquired(
         &mut self,
         acquired: &[OpenRange],
         fetch: PendingId,
-        mut change: impl FnMut(&mut Span),
+        mut change: impl FnMut(&mut Span) -> bool,
     ) {
         let ranges = Vec::from_iter(acquired.iter().map(|it| (it.offsets.clone(), ())));
         self.update(&ranges, |span, ()| {
-            if span.fetch() == Some(fetch) {
-                change(span);
-            }
-            true
+            span.fetch() != Some(fetch) || change(span)
         });
     }
 
     /// Moves the offsets of a fetch one step towards their worker.
     pub fn advance(&mut self, acquired: &[OpenRange], fetch: PendingId, state: &SpanState) {
-        self.update_acquired(acquired, fetch, |it| it.state.clone_from(state));
+        self.update_acquired(acquired, fetch, |it| {
+            it.state.clone_from(state);
+            true
+        });
+    }
+
+    /// Counts the attempts of a fetch whose records have left for this worker.
+    pub fn deliver(
+        &mut self,
+        acquired: &[OpenRange],
+        fetch: PendingId,
+        worker: &Arc<Worker>,
+        cx: &mut AttemptContext,
+    ) {
+        self.update_acquired(acquired, fetch, |it| it.deliver(worker, cx));
     }
 
     /// Frees the offsets of a fetch that will not deliver them, and lowers their counts again.
     pub fn take_back(&mut self, acquired: &[OpenRange], fetch: PendingId) {
-        self.update_acquired(acquired, fetch, Span::take_back);
+        self.update_acquired(acquired, fetch, |it| {
+            it.take_back();
+            true
+        });
     }
 
     /// Returns the parts of these offsets that this member does not hold.

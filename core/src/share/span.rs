@@ -8,7 +8,9 @@
 //! | available | a fetch acquires the offsets, which raises their count | saving |
 //! | saving | the count is stored, and the gateway gets the records | leaving |
 //! | leaving | the gateway has sent them | locked |
-//! | saving, leaving | the fetch ends without them, which lowers their count again | available |
+//! | leaving | the worker releases them, which may concern an earlier delivery | released |
+//! | released | the gateway has sent them | as when a locked attempt fails |
+//! | saving, leaving, released | the fetch ends without them, which lowers their count again | available |
 //! | locked | the attempt fails below the delivery limit | available, or delayed until its backoff ends |
 
 use std::ops::Range;
@@ -32,6 +34,7 @@ pub enum SpanState {
     Available,
     Saving(PendingId),
     Leaving(Arc<Worker>, PendingId),
+    Released(PendingId),
     Locked(Arc<Worker>, Instant),
     Delayed(Instant),
 }
@@ -73,7 +76,9 @@ impl Span {
     /// The fetch that has acquired the offsets, until they have left.
     pub fn fetch(&self) -> Option<PendingId> {
         match self.state {
-            SpanState::Saving(fetch) | SpanState::Leaving(_, fetch) => Some(fetch),
+            SpanState::Saving(fetch)
+            | SpanState::Leaving(_, fetch)
+            | SpanState::Released(fetch) => Some(fetch),
             _ => None,
         }
     }
@@ -145,18 +150,31 @@ impl Span {
             }
             None => {
                 cx.report.released += self.len();
-                self.fail(cx)
+                let Some(fetch) = self.fetch() else {
+                    return self.fail(cx);
+                };
+                self.state = SpanState::Released(fetch);
+                true
             }
         }
+    }
+
+    /// Counts an attempt whose records have left for this worker. Returns whether the offsets stay open.
+    pub fn deliver(&mut self, worker: &Arc<Worker>, cx: &mut AttemptContext) -> bool {
+        if matches!(self.state, SpanState::Released(_)) {
+            return self.fail(cx);
+        }
+        self.state = SpanState::Locked(worker.clone(), cx.now.plus_millis(cx.config.lock_ms));
+        true
     }
 
     /// Applies the holder's acknowledgement. Returns whether the offsets stay open.
     pub fn acknowledge(&mut self, kind: AcknowledgeType, cx: &mut AttemptContext) -> bool {
         match kind {
             AcknowledgeType::Renew => {
-                if let SpanState::Leaving(worker, _) | SpanState::Locked(worker, _) = &self.state {
-                    let until = cx.now.plus_millis(cx.config.lock_ms);
-                    self.state = SpanState::Locked(worker.clone(), until);
+                // Records that are leaving have no lock yet, and the fetch may still take them back.
+                if let SpanState::Locked(_, until) = &mut self.state {
+                    *until = cx.now.plus_millis(cx.config.lock_ms);
                 }
                 true
             }

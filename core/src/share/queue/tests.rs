@@ -1,7 +1,6 @@
 //! Compares a queue with a model that has one entry for each offset.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -16,8 +15,9 @@ const FETCH: PendingId = 7;
 
 #[derive(Clone, Debug)]
 enum Action {
-    /// A member acquires at most so many offsets. They are delivered, or else taken back.
-    Fetch(u8, u64, bool),
+    /// A member acquires at most so many offsets. They are delivered, or else taken back. The member may renew or
+    /// release them before that.
+    Fetch(u8, u64, bool, Option<AcknowledgeType>),
     Acknowledge(u8, Vec<(i64, i64, AcknowledgeType)>),
     Close(u8),
     Tick,
@@ -27,8 +27,10 @@ enum Action {
 
 fn action() -> impl Strategy<Value = Action> {
     let kind = (0..5i8).prop_map(|it| AcknowledgeType::from_code(it).unwrap());
+    let early = prop_oneof![Just(AcknowledgeType::Renew), Just(AcknowledgeType::Release)];
+    let early = proptest::option::weighted(0.2, early);
     prop_oneof![
-        6 => (0..3u8, 1..9u64, proptest::bool::weighted(0.8)).prop_map(|(who, most, leaves)| Action::Fetch(who, most, leaves)),
+        6 => (0..3u8, 1..9u64, proptest::bool::weighted(0.8), early).prop_map(|(who, most, leaves, early)| Action::Fetch(who, most, leaves, early)),
         8 => (0..3u8, vec((0..3i64, 1..3i64, kind), 1..3)).prop_map(|(who, all)| Action::Acknowledge(who, all)),
         1 => (0..3u8).prop_map(Action::Close),
         2 => Just(Action::Tick),
@@ -70,7 +72,7 @@ impl Pair {
         call(&mut self.queue, &mut cx);
     }
 
-    fn fetch(&mut self, who: u8, records: u64, leaves: bool) {
+    fn fetch(&mut self, who: u8, records: u64, leaves: bool, early: Option<AcknowledgeType>) {
         let budget = Budget {
             records,
             is_record_limit: true,
@@ -112,11 +114,16 @@ impl Pair {
         }
         self.queue
             .advance(&acquired, FETCH, &SpanState::Leaving(worker.clone(), FETCH));
-        if leaves {
-            self.queue
-                .advance(&acquired, FETCH, &SpanState::Locked(worker, until));
-        } else {
-            self.queue.take_back(&acquired, FETCH);
+        if let Some(kind) = early {
+            let all = Vec::from_iter(acquired.iter().map(|it| (it.offsets.clone(), kind)));
+            self.with_context(|queue, cx| queue.acknowledge(&all, &worker.member, cx));
+        }
+        if !leaves {
+            return self.queue.take_back(&acquired, FETCH);
+        }
+        self.with_context(|queue, cx| queue.deliver(&acquired, FETCH, &worker, cx));
+        if early == Some(AcknowledgeType::Release) {
+            self.release(|offset, _, _| acquired.iter().any(|it| it.offsets.contains(&offset)));
         }
     }
 
@@ -176,7 +183,7 @@ impl Pair {
 
     fn apply(&mut self, action: &Action) {
         match *action {
-            Action::Fetch(who, most, leaves) => self.fetch(who, most, leaves),
+            Action::Fetch(who, most, leaves, early) => self.fetch(who, most, leaves, early),
             Action::Acknowledge(who, ref ranges) => self.acknowledge(who, ranges),
             Action::Close(who) => {
                 self.with_context(|queue, cx| {
