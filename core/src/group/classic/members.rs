@@ -47,7 +47,7 @@ pub struct Member {
     /// The member's parked JoinGroup and SyncGroup.
     pub(super) joining: Option<Ticket>,
     pub(super) syncing: Option<Ticket>,
-    /// The member has joined without an id, and no request has shown since that its client has got one.
+    /// The member has joined without an id, and has since neither synced nor joined a later rebalance.
     pub(super) may_lack_id: bool,
 }
 

@@ -61,7 +61,7 @@ impl ClassicGroup {
         let more = member.bytes().saturating_sub(held);
         let is_known = before.is_some();
         let is_full = !is_known && self.members.len() as u64 >= step.settings().max_size;
-        if is_full || !self.make_room(step, id, more) {
+        if is_full || !self.make_room(step, &member.saved.member_id, more) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         match (is_known, replaced) {
@@ -82,29 +82,28 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Forgets ids other than `own` that no client may know, until `more` bytes fit. Returns whether they do.
+    /// Forgets the ids that perhaps no client knows, until `more` bytes fit for the member `own`. Returns whether they do.
     ///
-    /// While the log cannot commit, each retry of a client leaves a pending id, or before version 4 a member, and none
-    /// expires. A client whose id is forgotten asks for a new one.
+    /// While the log cannot commit, each retry of a client leaves a pending id, or before JoinGroup version 4 a member,
+    /// and none expires. A client whose id is forgotten asks for a new one.
     fn make_room(&mut self, step: &mut Step, own: &str, more: u64) -> bool {
-        let count = self.members.len();
         while !step.has_capacity(self.bytes, more) {
-            // Removing a member does not help if it is the shard's memory that is full.
-            let mut members = self
-                .members
-                .iter()
-                .take_while(|_| step.has_capacity(0, more));
-            if let Some(id) = self.pending.iter().find(|it| *it != own).cloned() {
-                self.forget_pending(step, &id);
-            } else if let Some((id, _)) = members.find(|(id, it)| it.may_lack_id && *id != own) {
-                let id = id.clone();
-                step.note_cause(RebalanceCause::SessionTimeout, &id);
-                self.remove(step, &id, ErrorCode::UnknownMemberId);
-            } else {
+            let Some(id) = self.pending.iter().find(|it| *it != own).cloned() else {
                 break;
-            }
+            };
+            self.forget_pending(step, &id);
+        }
+        let count = self.members.len();
+        // Removing a member does not help if it is the shard's memory that is full.
+        while !step.has_capacity(self.bytes, more) && step.has_capacity(0, more) {
+            let mut others = self.members.iter().filter(|(id, _)| *id != own);
+            let Some(id) = others.find_map(|(id, it)| it.may_lack_id.then(|| id.clone())) else {
+                break;
+            };
+            self.remove(step, &id, ErrorCode::UnknownMemberId);
         }
         if self.members.len() < count {
+            step.note_cause(RebalanceCause::Joined, own);
             self.rebalance(step);
         }
         step.has_capacity(self.bytes, more)
