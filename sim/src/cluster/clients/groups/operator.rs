@@ -171,7 +171,16 @@ impl GroupOperator {
         let has_died = actions
             .iter()
             .any(|it| matches!(it, Action::Dies | Action::Restarts));
-        Ok(now_us > since_us + if has_died { SETTLES_US } else { 0 })
+        // A member that learns of a changed topic late rejoins unasked. If the next drill held it back, no coordinator
+        // could know.
+        let may_rejoin = cx.plan.stale_metadata > 0 && drills.drill.is_some() && actions.is_empty();
+        Ok(now_us
+            > since_us
+                + if has_died || may_rejoin {
+                    SETTLES_US
+                } else {
+                    0
+                })
     }
 
     fn begin_drill(&mut self, cx: &mut Context) {
