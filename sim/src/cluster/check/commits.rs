@@ -148,12 +148,22 @@ impl Commits {
         self.batches.range(first..end).map(|(_, batch)| batch)
     }
 
-    /// Returns an upper bound on the bytes that a replica holds from this offset on.
-    pub fn bytes_from(&self, offset: i64) -> u64 {
+    /// Returns an upper bound on the bytes that this log holds from this offset on. As in Kafka, `retention.bytes`
+    /// counts uncommitted batches too, even those of a deposed leader in whose place others are committed.
+    pub fn bytes_from(&self, offset: i64, log: Option<&Log>) -> u64 {
         let open = self.uncommitted.range((self.end, i32::MIN)..);
+        let tail = log.into_iter().flat_map(|it| it.tail().iter());
+        let own = tail.filter_map(|it| header_alone(&it.pieces[0]).ok());
+        let diverged = own.filter(|own| {
+            let committed = self.batches.get(&own.base_offset);
+            (offset..self.end).contains(&own.base_offset)
+                && committed.is_none_or(|it| it.0.leader_epoch != own.leader_epoch)
+        });
         self.overlapping(offset..self.end)
             .chain(open.map(|(_, batch)| batch))
-            .map(|(header, _)| header.size as u64)
+            .map(|(header, _)| *header)
+            .chain(diverged)
+            .map(|it| it.size as u64)
             .sum()
     }
 

@@ -47,8 +47,8 @@ impl World {
         if start > from {
             self.note_skews();
             let skew_ms = (self.skews.ahead_ms + self.skews.behind_ms) as u64;
-            let is_due = self.may_be_deleted(id, from..start, 0)? || {
-                let is_early = self.may_be_deleted(id, from..start, skew_ms)?;
+            let is_due = self.may_be_deleted(node, id, from..start, 0)? || {
+                let is_early = self.may_be_deleted(node, id, from..start, skew_ms)?;
                 self.findings.excuses(Excuse::ClockSkew, is_early)
             };
             require!(
@@ -63,9 +63,10 @@ impl World {
         Ok(())
     }
 
-    /// Whether retention allows the deletion of these offsets, by a clock that is so far ahead.
+    /// Whether retention allows this node to delete these offsets, by a clock that is so far ahead.
     fn may_be_deleted(
         &mut self,
+        node: usize,
         id: PartitionId,
         Range {
             start: from,
@@ -76,8 +77,9 @@ impl World {
         let (commits, topic) = (&self.monitor.commits[&id], &self.monitor.topics[&id.topic]);
         // A broker counts whole milliseconds.
         let now_us = self.now_us + (ahead_ms + 1) * 1_000;
+        let log = self.nodes[node].logs().find(|it| it.id() == id);
         let leaves_enough =
-            setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start) >= it);
+            setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start, log) >= it);
         let is_old = |offset, timestamp| has_expired(topic, commits, offset, timestamp, now_us);
         let have_expired = if topic.effective().compacts {
             // A record that compaction may remove does not prevent the deletion of its segment.
