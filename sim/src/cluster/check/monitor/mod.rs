@@ -44,7 +44,8 @@ pub struct Monitor {
     pub deleted_us: BTreeMap<(usize, String), (u64, u32)>,
     /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not tracked.
     pub lossy: BTreeSet<PartitionId>,
-    /// The leader epochs that a replica of such a partition has had, each with its first offset.
+    /// The leader epochs that a replica of the topic with unclean elections has had, each with its first offset. A replica
+    /// may be deleted at such an election, so the earlier epochs count too.
     pub lossy_epochs: BTreeSet<(PartitionId, i32, i64)>,
     /// The offset of each shard's image, by node, incarnation and shard.
     applied: BTreeMap<(usize, u64, usize), i64>,
@@ -290,7 +291,7 @@ impl Monitor {
     }
 
     fn note_lossy_epoch(&mut self, id: PartitionId, offsets: ReplicaOffsets) {
-        if let Some((epoch, start)) = offsets.last_epoch.filter(|_| self.lossy.contains(&id)) {
+        if let Some((epoch, start)) = offsets.last_epoch.filter(|_| self.name_of(id) == UNCLEAN) {
             self.lossy_epochs.insert((id, epoch, start));
         }
     }
