@@ -53,7 +53,13 @@ impl Script for Trimmer {
             response.low_watermark
         );
         cx.findings.count("records-deleted");
-        let had_elr = cx.history.metadata.partitions[&id].elr_until_us >= cx.call.sent_us;
+        // A deposed leader acts on the ELR with which its epoch ended.
+        let known = &cx.history.metadata.partitions[&id];
+        let replaced_us = known
+            .replaced_us
+            .get(&cx.call.node)
+            .filter(|_| cx.may_be_deposed(id));
+        let had_elr = known.elr_until_us >= cx.call.sent_us.min(*replaced_us.unwrap_or(&u64::MAX));
         if !cx.findings.excuses(Excuse::DeletionWithElr, had_elr) {
             let log = cx.history.log(id);
             log.start_acked = log.start_acked.max(offset);
