@@ -9,14 +9,12 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
+use libmimalloc_sys::{mi_collect, mi_option_purge_delay, mi_option_set_default};
 
 /// A broker with less memory shrinks its pools, and returns free memory sooner.
 pub const SMALL_BELOW: u64 = 1 << 30;
 /// The smallest limit under which a broker is tested.
 pub const ADVISED_MIN: u64 = 256 << 20;
-/// `mi_option_purge_delay`, in milliseconds. The bindings have no name for it.
-const PURGE_DELAY: mi_option_t = 15;
 
 /// The broker allocates and frees buffers of megabytes. With glibc's allocator, page faults double the CPU time for a
 /// consumer, and twice as much memory stays resident after a load.
@@ -38,7 +36,7 @@ pub fn share_one_arena() {
 pub fn fit_allocator_to(limit: u64) {
     if limit < SMALL_BELOW {
         // SAFETY: it stores one word, which mimalloc reads anew for each purge.
-        unsafe { mi_option_set_default(PURGE_DELAY, 10) }
+        unsafe { mi_option_set_default(mi_option_purge_delay, 10) }
     }
 }
 
@@ -110,7 +108,7 @@ mod tests {
         let delays = [SMALL_BELOW, SMALL_BELOW - 1].map(|limit| {
             fit_allocator_to(limit);
             // SAFETY: it only reads the option.
-            unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) }
+            unsafe { libmimalloc_sys::mi_option_get(mi_option_purge_delay) }
         });
         assert_eq!(delays, [1_000, 10]);
     }
