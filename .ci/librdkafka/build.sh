@@ -17,7 +17,7 @@ cat > "$manifest/Cargo.toml" <<END
 [package]
 name = "sources"
 version = "0.0.0"
-edition = "2021"
+edition = "2024"
 [lib]
 path = "none.rs"
 [dependencies]

@@ -172,7 +172,7 @@ impl<'a> Authorizer<'a> {
         &self,
         rules: &'a Rules,
         wanted: AclOperation,
-    ) -> impl Iterator<Item = &'a AclBinding> {
+    ) -> impl Iterator<Item = &'a AclBinding> + use<'a> {
         let address = self.identity.address;
         // An ACL with an unreadable host must not open anything.
         let rules = rules.iter().filter(move |(acl, hosts)| {

@@ -58,24 +58,24 @@ pub fn measure<T>(run: impl FnOnce() -> T) -> (T, Counts) {
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
-        System.alloc(layout)
+        unsafe { System.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
-        System.alloc_zeroed(layout)
+        unsafe { System.alloc_zeroed(layout) }
     }
 
     unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
         count(-(layout.size() as isize));
-        System.dealloc(at, layout)
+        unsafe { System.dealloc(at, layout) }
     }
 
     unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         // The old and the new allocation both exist while the bytes are copied.
         count(size as isize);
         count(-(layout.size() as isize));
-        System.realloc(at, layout, size)
+        unsafe { System.realloc(at, layout, size) }
     }
 }
 

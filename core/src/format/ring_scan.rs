@@ -209,7 +209,7 @@ fn payload<'a>(
     file: &'a Pieces,
     header: &BlockHeader,
     page: u64,
-) -> impl Iterator<Item = Bytes> + 'a {
+) -> impl Iterator<Item = Bytes> + use<'a> {
     let at = page * PAGE + BLOCK_HEADER as u64;
     file.slices(at..at + u64::from(header.payload))
 }

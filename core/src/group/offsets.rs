@@ -41,7 +41,7 @@ fn committed(index: i32, value: &OffsetValue) -> PartitionCommitted {
 }
 
 impl<'a> GroupView<'a> {
-    fn offsets(&self) -> impl Iterator<Item = (&'a (Arc<str>, i32), &'a OffsetValue)> {
+    fn offsets(&self) -> impl Iterator<Item = (&'a (Arc<str>, i32), &'a OffsetValue)> + use<'a> {
         self.hard.into_iter().flat_map(|it| &it.offsets)
     }
 

@@ -119,7 +119,7 @@ impl Acls {
     }
 
     /// Returns the ACLs that `filter` can match: those of its principal, or all if it names none.
-    pub fn candidates<'a>(&'a self, filter: &AclFilter) -> impl Iterator<Item = &'a AclBinding> {
+    pub fn candidates<'a>(&'a self, filter: &AclFilter) -> impl Iterator<Item = &'a AclBinding> + use<'a> {
         let bound = filter.principal.as_deref().map_or(Unbounded, Included);
         let patterns = self.index.range::<str, _>((bound, bound));
         let names = patterns.flat_map(|(_, it)| it.values());

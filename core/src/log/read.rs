@@ -165,7 +165,7 @@ pub struct Prefix<'a> {
 pub(super) fn intact_batches<'a>(
     entries: &'a [BatchEntry],
     bytes: &Bytes,
-) -> impl Iterator<Item = (&'a BatchEntry, BatchHeader, Bytes)> {
+) -> impl Iterator<Item = (&'a BatchEntry, BatchHeader, Bytes)> + use<'a> {
     let mut rest = bytes.clone();
     entries.iter().map_while(move |entry| {
         let size = entry.size as usize;
@@ -377,7 +377,7 @@ impl Prefix<'_> {
         &self,
         max_bytes: usize,
         mut whole: bool,
-    ) -> impl FnMut(&BatchEntry) -> bool {
+    ) -> impl FnMut(&BatchEntry) -> bool + use<> {
         let (end, until) = (self.end, self.until);
         let mut size = 0;
         move |entry| {

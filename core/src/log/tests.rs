@@ -141,7 +141,7 @@ fn wanted(place: TimeLookup) -> (&'static str, i64) {
 }
 
 /// Returns the state that a log derives from its batches: its end, its epochs and its producers.
-fn derived(log: &Log) -> impl PartialEq + std::fmt::Debug {
+fn derived(log: &Log) -> impl PartialEq + std::fmt::Debug + use<> {
     let producers = log
         .producers()
         .remembered()

@@ -94,7 +94,7 @@ fn decommissioning(image: &Image) -> Option<DescribedConfig> {
 }
 
 /// The authorizer's mode and its superusers.
-fn of_authorizer(image: &Image) -> impl Iterator<Item = DescribedConfig> {
+fn of_authorizer(image: &Image) -> impl Iterator<Item = DescribedConfig> + use<> {
     let security = image.security();
     let mode = security.mode().name();
     let users = security.authorizer().super_users.join(";");
@@ -166,7 +166,7 @@ fn meaning_of(key: &str) -> (Kind, &'static str) {
 }
 
 /// Describes the throttles and balancing configs that are set for the broker with this id, or for all brokers.
-fn of_moves<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedConfig> + 'a {
+fn of_moves<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedConfig> + use<'a> {
     let own = image.broker_configs(id);
     let for_all = image
         .cluster_configs()

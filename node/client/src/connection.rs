@@ -394,7 +394,7 @@ impl BrokerConnection {
 
     /// Reads once, and returns all complete responses, oldest first. It is for callers that poll the socket: on a
     /// readable socket it waits at most for the rest of a TLS record.
-    pub fn receive_ready(&mut self) -> Result<impl Iterator<Item = Response>, ClientError> {
+    pub fn receive_ready(&mut self) -> Result<impl Iterator<Item = Response> + use<>, ClientError> {
         self.read_responses()?;
         Ok(std::mem::take(&mut self.responses)
             .into_iter()

@@ -116,7 +116,7 @@ impl Gateway {
     }
 
     /// For each connection that waits for its socket, the time until which a shutdown waits for it.
-    pub fn sockets_waited_for(&self, limits: &Limits) -> impl Iterator<Item = Instant> + '_ {
+    pub fn sockets_waited_for(&self, limits: &Limits) -> impl Iterator<Item = Instant> + use<'_> {
         let most_ms = limits.pressed_stall_ms;
         let blocked = |connection: &&Connection| {
             !connection.gone && connection.has_queued() && connection.unsent() > 0

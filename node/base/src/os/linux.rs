@@ -180,7 +180,7 @@ impl Poller {
     pub fn wait(
         &mut self,
         timeout: Option<&Timespec>,
-    ) -> io::Result<impl Iterator<Item = usize> + '_> {
+    ) -> io::Result<impl Iterator<Item = usize> + use<'_>> {
         let (epoll, now) = (&self.epoll, Timespec::default());
         // epoll rounds its timeout up to a millisecond. poll does not.
         let ready = match poll(&mut [PollFd::new(epoll, PollFlags::IN)], timeout) {

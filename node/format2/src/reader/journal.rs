@@ -116,7 +116,7 @@ impl Journal {
     }
 
     /// Warnings about records that a crash may have lost.
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
+    pub fn warnings(&self) -> impl Iterator<Item = String> + use<> {
         let torn = "the last write is incomplete or damaged, and is ignored";
         let unsynced =
             "the broker did not stop cleanly; after a loss of power, a topic with flush.messages \

@@ -122,7 +122,7 @@ impl Overlay {
     }
 
     /// Returns the names of the real files in a directory. Errors are ignored, because recovery reports them.
-    pub fn stored(&self, dir: &str) -> impl Iterator<Item = String> {
+    pub fn stored(&self, dir: &str) -> impl Iterator<Item = String> + use<> {
         let files = worker::list(&self.root, dir).unwrap_or_default();
         files.into_iter().map(|(name, _)| name)
     }

@@ -240,7 +240,7 @@ impl boon::UrlLoader for Documents {
 pub fn entries<'a>(
     schema: &'a Value,
     keyword: &str,
-) -> impl Iterator<Item = (&'a String, &'a Value)> {
+) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
     schema
         .get(keyword)
         .and_then(Value::as_object)

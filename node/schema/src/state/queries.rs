@@ -115,7 +115,7 @@ impl State {
         &self,
         subject: &str,
         deleted: Deleted,
-    ) -> impl DoubleEndedIterator<Item = Version> + '_ {
+    ) -> impl DoubleEndedIterator<Item = Version> + use<'_> {
         let subject = self.subjects.get_key_value(subject).into_iter();
         subject.flat_map(move |(name, it)| {
             let shown = it
@@ -174,7 +174,7 @@ impl State {
     }
 
     /// The versions whose schemas refer to this one.
-    pub fn referrers(&self, of: &Version, deleted: Deleted) -> impl Iterator<Item = Version> + '_ {
+    pub fn referrers(&self, of: &Version, deleted: Deleted) -> impl Iterator<Item = Version> + use<'_> {
         let entry = self
             .subjects
             .get(&of.subject)

@@ -94,7 +94,7 @@ fn the_metrics_port_refuses_a_browser_under_a_foreign_name() {
 }
 
 /// Starts three brokers that enforce ACLs. Returns a way to run commands as their superuser, and their HTTP listeners.
-pub fn secured(site: &Site) -> (impl Fn(&str) -> String, Vec<Web>) {
+pub fn secured(site: &Site) -> (impl Fn(&str) -> String + use<>, Vec<Web>) {
     let (broker, webs) = secured_brokers(site);
     let login = login_flag(site, "admin");
     let run = move |line: &str| client(&broker, &words(&format!("{line} {login}")));

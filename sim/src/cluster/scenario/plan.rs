@@ -242,7 +242,7 @@ impl Fault {
     }
 
     /// The features without which the fault would have no effect.
-    pub fn needed_features(&self) -> impl Iterator<Item = &'static str> {
+    pub fn needed_features(&self) -> impl Iterator<Item = &'static str> + use<> {
         let of_kind = match self.kind {
             Kind::DelaySaves | Kind::ResetQueue => Some("queues"),
             kind => (!Kind::GENERAL.contains(&kind)).then_some("transactions"),

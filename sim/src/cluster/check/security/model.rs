@@ -209,7 +209,7 @@ impl Model {
     }
 
     /// Returns the policies at these offsets.
-    pub fn during(&self, offsets: &Offsets) -> impl Iterator<Item = &Policy> {
+    pub fn during(&self, offsets: &Offsets) -> impl Iterator<Item = &Policy> + use<'_> {
         let first = *offsets.start();
         let last = *offsets.end();
         let later = self.policies.range(first + 1..);
