@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
 use seedlog_core::batch::{
-    build_batch, into_transactional, AbortedRange, BatchSpec, Marker, HEADER_LEN,
+    AbortedRange, BatchSpec, HEADER_LEN, Marker, build_batch, into_transactional,
 };
 use seedlog_core::format::batch_index::{BatchEntry, Owner};
 use seedlog_core::format::checkpoint::{Entry, Tombstone};
@@ -20,8 +20,8 @@ use seedlog_core::format::frame::{Frame, JournalRecord};
 use seedlog_core::format::ring::Ring;
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::image::{
-    encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-    RemoveTopicRecord, TopicRecord,
+    ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record, RemoveTopicRecord,
+    TopicRecord, encode_records,
 };
 use seedlog_core::log::{Log, ValidatedBatch};
 

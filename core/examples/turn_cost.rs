@@ -10,7 +10,7 @@ use std::time::{Duration, Instant as Clock};
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Effects, Input};
 use seedlog_core::disk::{DiskDone, DiskError, DiskRequest};
@@ -321,7 +321,9 @@ fn main() {
     if std::env::args().any(|it| it == "--count") {
         return count();
     }
-    println!("| partitions | producers at once | on one partition | ns a produce | ratio | ns its release | ratio | longest turn, us | runs |");
+    println!(
+        "| partitions | producers at once | on one partition | ns a produce | ratio | ns its release | ratio | longest turn, us | runs |"
+    );
     println!("|---|---|---|---|---|---|---|---|---|");
     for cases in [
         &[(100, 1, 1), (10_000, 1, 1), (100_000, 1, 1)][..],
@@ -343,7 +345,9 @@ fn main() {
             let baseline = *baseline.get_or_insert(medians);
             let [ratio, of_release] = [0, 1].map(|at| medians[at] as f64 / baseline[at] as f64);
             let runs = runs.map(|run| run[0]);
-            println!("| {partitions} | {producers} | {on_one} | {each} | {ratio:.2} | {release} | {of_release:.2} | {longest} | {runs:?} |");
+            println!(
+                "| {partitions} | {producers} | {on_one} | {each} | {ratio:.2} | {release} | {of_release:.2} | {longest} | {runs:?} |"
+            );
         }
     }
     ten_days();

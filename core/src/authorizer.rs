@@ -3,7 +3,7 @@
 //! A superuser has every right. Otherwise a matching denial wins, and a client without a matching ACL has no right.
 
 use crate::api::{AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType};
-use crate::image::acls::{matching_prefixes, Rules, EVERYBODY, WILDCARD};
+use crate::image::acls::{EVERYBODY, Rules, WILDCARD, matching_prefixes};
 use crate::image::{AuthorizerMode, Security};
 use crate::planted::Knobs;
 use crate::principal::Identity;

@@ -1,7 +1,7 @@
 //! Addresses, sends and repeats the datagrams between coordinators and the leaders of partitions.
 
-use crate::contract::peer::{Address, Datagram, PeerMessage};
 use crate::contract::ShardMessage;
+use crate::contract::peer::{Address, Datagram, PeerMessage};
 use crate::ids::{NodeId, PartitionId, ShardId};
 use crate::metadata::shard_of;
 use crate::turn::Turn;

@@ -3,8 +3,8 @@
 //!
 //! Nothing secret may come from here, because a recorded run contains the seed.
 
-use rand_chacha::rand_core::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::ids::Uuid;
 

@@ -2,7 +2,7 @@
 //! checkpoints.
 
 use crate::stories::Broker;
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 
 /// A batch of one record of this producer.
 fn of_producer(producer_id: i64, sequence: i32) -> bytes::Bytes {

@@ -5,7 +5,7 @@ use std::io::Write;
 use crate::stories::Broker;
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::api::{RecordError, Response};
-use seedlog_core::batch::{build_batch, complete, put_varint, verify, BatchSpec, HEADER_LEN};
+use seedlog_core::batch::{BatchSpec, HEADER_LEN, build_batch, complete, put_varint, verify};
 
 /// The broker's wall clock at its start, ms.
 const NOW: i64 = 1_700_000_000_000;

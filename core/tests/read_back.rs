@@ -1,20 +1,20 @@
 //! Starts a broker from journals that the test builds block by block. The tests check what recovery keeps in memory,
 //! and which journals it refuses before it changes the disk.
 
-use crate::driver::{self, disk::Disk, Driver};
+use crate::driver::{self, Driver, disk::Disk};
 use bytes::Bytes;
-use seedlog_core::batch::{build_batch, place, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch, place};
 use seedlog_core::contract::{Effects, Halt, HaltCause, Input};
 use seedlog_core::disk::{DiskDone, DiskRequest};
-use seedlog_core::format::frame::{identity_checksum, Frame, JournalRecord, METADATA_DIR};
-use seedlog_core::format::ring::{
-    file_header, BlockSpec, Owner, Ring, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
-};
 use seedlog_core::format::JournalFault;
+use seedlog_core::format::frame::{Frame, JournalRecord, METADATA_DIR, identity_checksum};
+use seedlog_core::format::ring::{
+    BlockSpec, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, Owner, PAGE, Ring, file_header,
+};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::image::{
-    encode_records, ConfigEntry, MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord,
-    Record, RemoveTopicRecord, TopicRecord,
+    ConfigEntry, MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RemoveTopicRecord, TopicRecord, encode_records,
 };
 use seedlog_core::metadata::METADATA;
 use seedlog_core::partition::Replica;

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use seedlog_core::api::table::{APIS, CORE_APIS};
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 use seedlog_core::contract::peer::*;
 use seedlog_net::peer;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use seedlog_core::api::table::{find, Api, ApiRequest, APIS, API_VERSIONS, FETCH, PRODUCE};
+use seedlog_core::api::table::{API_VERSIONS, APIS, Api, ApiRequest, FETCH, PRODUCE, find};
 use seedlog_core::api::{
     ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature, OffsetCommitRequest,
     OffsetFetchRequest, Request, Response,

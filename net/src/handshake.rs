@@ -1,11 +1,11 @@
 //! Handles ApiVersions, the one request that does not need the core.
 
-use seedlog_core::api::table::{Api, ApiRequest, APIS};
+use seedlog_core::api::table::{APIS, Api, ApiRequest};
 use seedlog_core::api::*;
 use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{
-    FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE, TRANSACTIONS_SINCE, TRANSACTION_FEATURE,
+    FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE, TRANSACTION_FEATURE, TRANSACTIONS_SINCE,
 };
 
 /// The cluster's finalized level of [`FEATURE`], and the metadata offset that it was read at. `None` outside a cluster.

@@ -2,7 +2,7 @@
 //!
 //! The core decides the login. This module only watches the core's responses, to keep earlier frames few and small.
 
-use seedlog_core::api::table::{ApiRequest, API_VERSIONS};
+use seedlog_core::api::table::{API_VERSIONS, ApiRequest};
 use seedlog_core::api::{Response, SaslAuthenticateRequest, SaslHandshakeRequest};
 use seedlog_core::error_code::ErrorCode;
 

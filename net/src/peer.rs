@@ -157,7 +157,9 @@ impl Hello {
             || other < 0
             || (theirs.address.is_empty() && !self.voters.contains(&theirs.from))
         {
-            format!("it is broker {other}, which is no peer of broker {me}: each node needs an id of its own")
+            format!(
+                "it is broker {other}, which is no peer of broker {me}: each node needs an id of its own"
+            )
         } else if theirs.from != self.to {
             format!("it is broker {other}, not broker {}", self.to.0)
         } else if theirs.to != self.from {

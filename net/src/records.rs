@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::batch::{
-    complete, parse_header, put_varint, take_record, BatchError, BatchHeader, HEADER_LEN,
+    BatchError, BatchHeader, HEADER_LEN, complete, parse_header, put_varint, take_record,
 };
 use seedlog_core::codec::Malformed;
 

@@ -6,12 +6,12 @@ pub use crate::legacy::server::*;
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use seedlog_core::api::table::{find, Api, ApiRequest, API_VERSIONS, PRODUCE};
+use seedlog_core::api::table::{API_VERSIONS, Api, ApiRequest, PRODUCE, find};
 use seedlog_core::api::{Request, Response, SaslAuthenticateRequest};
 use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::RequestId;
-use seedlog_core::limits::{Limits, CLIENT_ID_CHARS};
+use seedlog_core::limits::{CLIENT_ID_CHARS, Limits};
 
 use crate::compat::{self, Address};
 use crate::handshake;

@@ -3,7 +3,7 @@
 //! Each frame here begins with its length prefix, so that the relay can forward it as it is.
 
 use bytes::{Buf, Bytes};
-use seedlog_core::api::table::{find, Api};
+use seedlog_core::api::table::{Api, find};
 use seedlog_core::api::{Request, Response};
 use seedlog_core::codec::{Malformed, Wire, Writer};
 use seedlog_core::limits::Limits;

@@ -39,9 +39,11 @@ fn authenticated(error: ErrorCode, auth_bytes: &'static str, is_logged_in: bool)
 fn a_stranger_may_send_only_a_few_small_frames_of_the_login() {
     assert!(pending().receive(frame(3, 1)).is_err());
     assert!(pending().arrived(&(64i32 << 10).to_be_bytes()).is_ok());
-    assert!(pending()
-        .arrived(&((64i32 << 10) + 1).to_be_bytes())
-        .is_err());
+    assert!(
+        pending()
+            .arrived(&((64i32 << 10) + 1).to_be_bytes())
+            .is_err()
+    );
     let mut server = pending();
     let hello = client::Connection::new("").request_versions();
     let accepted = (0..20).take_while(|_| server.receive(hello.clone()).is_ok());

@@ -2,15 +2,15 @@
 //! smallest elements.
 
 use bytes::Bytes;
-use seedlog_core::api::table::{Api, APIS};
+use seedlog_core::api::table::{APIS, Api};
 use seedlog_core::limits::Limits;
 use seedlog_net::server::Connection;
 
 mod shapes;
 
 use crate::field::broker;
-use crate::meter::{measure, Counts};
-use shapes::{shapes, Form, Shape};
+use crate::meter::{Counts, measure};
+use shapes::{Form, Shape, shapes};
 
 /// Frame sizes, each with the most bytes that decoding may allocate at its peak and in total, including the frame.
 /// `max.request.elements` bounds the elements, so a larger frame costs only its own additional bytes.

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use seedlog_core::codec::Malformed;
 use seedlog_core::contract::peer::*;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_net::peer::{decode, encode, frame_len, Hello, HEADER_LEN, VERSION};
+use seedlog_net::peer::{HEADER_LEN, Hello, VERSION, decode, encode, frame_len};
 
 fn datagram(message: PeerMessage) -> Datagram {
     let address = |node, shard| Address {

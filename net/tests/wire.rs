@@ -4,7 +4,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use proptest::prelude::*;
 use proptest::sample::Index;
-use seedlog_core::api::table::{self, Api, ApiRequest, APIS, CORE_APIS};
+use seedlog_core::api::table::{self, APIS, Api, ApiRequest, CORE_APIS};
 use seedlog_core::api::*;
 use seedlog_core::limits::Limits;
 use seedlog_net::client;

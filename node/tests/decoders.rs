@@ -7,7 +7,7 @@ mod meter;
 #[path = "../fuzz/src/lib.rs"]
 mod targets;
 
-use targets::{security, TARGETS};
+use targets::{TARGETS, security};
 
 #[test]
 fn random_bytes_are_decoded_or_refused() {

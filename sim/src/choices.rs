@@ -1,7 +1,7 @@
 //! Deterministic random numbers. Each key has its own ChaCha stream.
 
-use rand_chacha::rand_core::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 /// The stream of random numbers for one key.
 #[derive(Clone, Debug)]

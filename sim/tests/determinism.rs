@@ -5,7 +5,7 @@ use std::process::Command;
 use seedlog_core::config::Knobs;
 use seedlog_sim::plan::{FaultKind, Plan};
 use seedlog_sim::report::Report;
-use seedlog_sim::run::{on_a_thread, Mode, Run, Watch};
+use seedlog_sim::run::{Mode, Run, Watch, on_a_thread};
 use seedlog_sim::trace::diff::{describe, first_difference};
 use seedlog_sim::trace::stray::Stray;
 use seedlog_sim::trace::{Actor, Kind};

@@ -4,8 +4,7 @@ use std::process::Command;
 
 const CLUSTER: &str =
     "# A crash.\nbrokers 3\nchaos_ms 2500\nat 1500 crash leader for 300 value 0\n";
-const LONE: &str =
-    "# A crash.\nsim 2\nseed 1\nshards 1\ntopic partitions=2\nclients 2\noperations 40\n\
+const LONE: &str = "# A crash.\nsim 2\nseed 1\nshards 1\ntopic partitions=2\nclients 2\noperations 40\n\
                     at 100000us crash 7\nexpect verdict holds\n";
 
 /// Runs `command` on a file with these bytes. Returns the exit code and all output.

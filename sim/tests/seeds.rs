@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use seedlog_core::config::Knobs;
-use seedlog_sim::campaign::{run_all, Summary};
+use seedlog_sim::campaign::{Summary, run_all};
 use seedlog_sim::plan::Plan;
-use seedlog_sim::run::{on_a_thread, Mode, Watch};
+use seedlog_sim::run::{Mode, Watch, on_a_thread};
 
 use crate::seed_count::seed_count;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
+use super::rights::{Guarded, REFUSED, Rights, Verdict, remove};
 use crate::api::AclOperation::{Delete, Describe, Read};
 use crate::api::AclResourceType::{Group, TransactionalId};
 use crate::api::*;

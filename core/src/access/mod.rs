@@ -17,7 +17,7 @@ mod transactions;
 pub use dead_letters::with_setter;
 pub use granted::Granted;
 pub use rights::Rights;
-use rights::{Guarded, Verdict, REFUSED};
+use rights::{Guarded, REFUSED, Verdict};
 
 use crate::api::{self, Request, Response};
 use crate::error_code::ErrorCode;

@@ -1,6 +1,6 @@
 //! The authorization rules of the APIs that read, write or query partitions.
 
-use super::rights::{remove, Guarded, Rights, Verdict};
+use super::rights::{Guarded, Rights, Verdict, remove};
 use crate::api::AclOperation::{
     self, ClusterAction, Delete, Describe, IdempotentWrite, Read, Write,
 };

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use super::granted::Granted;
 use crate::api::table::ApiRequest;
-use crate::api::{AclOperation, AclResourceType, TopicRef, CLUSTER_RESOURCE, OPERATIONS_OMITTED};
+use crate::api::{AclOperation, AclResourceType, CLUSTER_RESOURCE, OPERATIONS_OMITTED, TopicRef};
 use crate::authorizer::Authorizer;
 use crate::codec::truncated;
 use crate::config::Config;

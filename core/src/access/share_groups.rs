@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::dead_letters::withhold_copies;
 use super::groups::check_subscription;
-use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
+use super::rights::{Guarded, REFUSED, Rights, Verdict, remove};
 use crate::api::AclOperation::{Delete, Describe, Read};
 use crate::api::AclResourceType::{Group, Topic};
 use crate::api::*;

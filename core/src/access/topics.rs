@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use super::dead_letters::check_dead_letter_topic;
-use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
+use super::rights::{Guarded, REFUSED, Rights, Verdict, remove};
 use crate::api::AclOperation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::image::{fold_name, is_reserved, AUTHORIZER_MODE, SCHEMAS_TOPIC, SUPER_USERS};
-use crate::metadata::{decide_name, COLLIDES};
+use crate::image::{AUTHORIZER_MODE, SCHEMAS_TOPIC, SUPER_USERS, fold_name, is_reserved};
+use crate::metadata::{COLLIDES, decide_name};
 use crate::principal::Principal;
 
 /// The state that the check of a Metadata request passes to its filter.

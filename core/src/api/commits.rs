@@ -1,6 +1,6 @@
 //! The messages for a group's committed offsets: OffsetCommit, OffsetFetch and OffsetDelete.
 
-use super::topic_ref::{per_topic, TopicRef};
+use super::topic_ref::{TopicRef, per_topic};
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
 use crate::schema;

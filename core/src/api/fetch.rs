@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::metadata::Endpoint;
-use super::topic_ref::{per_topic, TopicRef};
+use super::topic_ref::{TopicRef, per_topic};
 use crate::batch::BatchHeader;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};

@@ -59,7 +59,7 @@ pub use coordinator::*;
 pub use credentials::*;
 pub use fetch::*;
 pub use groups::*;
-pub(crate) use held::{elements, ELEMENT_BYTES};
+pub(crate) use held::{ELEMENT_BYTES, elements};
 pub use metadata::*;
 pub use offsets::*;
 pub use produce::*;

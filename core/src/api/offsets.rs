@@ -1,6 +1,6 @@
 //! The messages about a partition's offsets: ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 
-use super::topic_ref::{per_topic, TopicRef};
+use super::topic_ref::{TopicRef, per_topic};
 use crate::error_code::ErrorCode;
 use crate::schema;
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::fetch::CurrentLeader;
 use super::metadata::Endpoint;
-use super::topic_ref::{per_topic, TopicRef};
+use super::topic_ref::{TopicRef, per_topic};
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
 use crate::schema;

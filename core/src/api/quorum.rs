@@ -1,7 +1,7 @@
 //! The messages for a cluster's membership and feature level: DescribeQuorum, AddRaftVoter, RemoveRaftVoter,
 //! UnregisterBroker and UpdateFeatures.
 
-use super::topic_ref::{per_topic, TopicRef};
+use super::topic_ref::{TopicRef, per_topic};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
 use crate::schema;

@@ -1,7 +1,7 @@
 //! The messages about one broker's replicas: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
 
 use super::commits::{PartitionOutcome, TopicIndexes};
-use super::topic_ref::{per_topic, TopicRef};
+use super::topic_ref::{TopicRef, per_topic};
 use crate::error_code::ErrorCode;
 use crate::schema;
 

@@ -1,6 +1,6 @@
 //! The table of all APIs and their versions. It generates [`APIS`], [`Request`], [`Response`] and their dispatch.
 
-use crate::codec::{Form, Malformed, Reader, Type, Wire, Writer, NEVER};
+use crate::codec::{Form, Malformed, NEVER, Reader, Type, Wire, Writer};
 
 /// Passes the table to the macro `$then`. An entry has an API's name and key, its request and response, and its
 /// options. The options are the builder methods of [`Api`](crate::api::table::Api).

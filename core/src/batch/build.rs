@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{complete, put_varint, HEADER_LEN};
+use super::{HEADER_LEN, complete, put_varint};
 
 /// The header fields of a new batch. [`place`](super::place) assigns its offset later.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +73,7 @@ pub fn build_nullable(spec: BatchSpec, records: &[(Option<&[u8]>, Option<&[u8]>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{place, verify, BatchError, Stamp, ATTRIBUTE_LOG_APPEND_TIME};
+    use crate::batch::{ATTRIBUTE_LOG_APPEND_TIME, BatchError, Stamp, place, verify};
 
     #[test]
     fn a_built_batch_verifies_and_a_flipped_byte_does_not() {

@@ -6,8 +6,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{
-    build_batch, complete, parse_bare_header, put_varint, take_record, BatchHeader, BatchSpec,
-    ATTRIBUTE_CONTROL, ATTRIBUTE_TRANSACTIONAL, HEADER_LEN,
+    ATTRIBUTE_CONTROL, ATTRIBUTE_TRANSACTIONAL, BatchHeader, BatchSpec, HEADER_LEN, build_batch,
+    complete, parse_bare_header, put_varint, take_record,
 };
 
 /// The key of the record header that holds an aborted transaction's first offset.

@@ -12,14 +12,14 @@ mod records;
 
 #[doc(hidden)]
 pub use crate::legacy::batch::*;
-pub(crate) use attributes::{attributes_of, CODEC_ZSTD};
+pub(crate) use attributes::{CODEC_ZSTD, attributes_of};
 pub use attributes::{is_compressed, is_transactional, is_zstd};
-pub use build::{build_batch, build_nullable, BatchSpec};
-pub use marker::{into_transactional, AbortedRange, Marker};
+pub use build::{BatchSpec, build_batch, build_nullable};
 pub(crate) use marker::{ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN};
+pub use marker::{AbortedRange, Marker, into_transactional};
 pub use records::{
-    check_records, get_varint, narrow, put_varint, take_record, Checked, Compression, Headers,
-    RawRecord, RecordRules, Tally, NAMED_MAX,
+    Checked, Compression, Headers, NAMED_MAX, RawRecord, RecordRules, Tally, check_records,
+    get_varint, narrow, put_varint, take_record,
 };
 
 use bytes::{Bytes, BytesMut};

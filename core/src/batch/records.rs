@@ -333,7 +333,7 @@ pub fn check_records(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec, HEADER_LEN};
+    use crate::batch::{BatchSpec, HEADER_LEN, build_batch, parse_header};
 
     #[test]
     fn short_varints_are_read_as_any_other() {

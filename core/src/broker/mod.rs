@@ -9,8 +9,8 @@ mod stopping;
 mod takeover;
 
 pub use crate::contract::{LOCAL_STORE, OTHER_VOTERS};
-pub use local_store::standalone_local_store;
 pub(crate) use local_store::NodeState;
+pub use local_store::standalone_local_store;
 pub(crate) use startup::{Startup, Step};
 pub(crate) use stopping::Stopping;
 pub use takeover::{RecoveryRefusal, Takeover};

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use super::local_store::{NodeState, Stored};
-use crate::contract::peer::{Recovery, VoterSet};
 use crate::contract::HaltCause;
+use crate::contract::peer::{Recovery, VoterSet};
 use crate::format::ring::PAGE;
 use crate::ids::{NodeId, Uuid};
 use crate::metadata::removal::EPOCH_MARGIN;
@@ -27,7 +27,9 @@ pub enum RecoveryRefusal {
     #[error("node {} is not one of the other voters; observers are kept unless --lost names them", .0.0)]
     NoVoter(NodeId),
     /// The nodes that are left are a majority of the voters.
-    #[error("the nodes that are left are a majority of the voters, so they need no recovery: start them")]
+    #[error(
+        "the nodes that are left are a majority of the voters, so they need no recovery: start them"
+    )]
     Majority,
 }
 

@@ -12,11 +12,11 @@ mod versioned;
 mod wire;
 mod writer;
 
-pub use description::{Field, Source, Type, NEVER, OWN_TAG};
+pub use description::{Field, NEVER, OWN_TAG, Source, Type};
 pub use form::{Form, Malformed};
-pub(crate) use reader::is_copied;
 pub use reader::Reader;
+pub(crate) use reader::is_copied;
 pub(crate) use versioned::{read_versioned, write_versioned};
 pub use wire::{Element, Nullable, Wire};
-pub(crate) use writer::truncated;
 pub use writer::Writer;
+pub(crate) use writer::truncated;

@@ -6,7 +6,7 @@ mod settings;
 mod topic_defaults;
 
 pub use crate::planted::Knobs;
-pub use broker::{check_batch_size, Config};
+pub use broker::{Config, check_batch_size};
 pub use listeners::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
-pub use settings::{boolean, number, Setting, Settings, TRANSACTION_CONNECTION_CHECK};
+pub use settings::{Setting, Settings, TRANSACTION_CONNECTION_CHECK, boolean, number};
 pub use topic_defaults::TopicDefaults;

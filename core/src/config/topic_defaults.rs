@@ -39,15 +39,51 @@ impl TopicDefaults {
 
     /// The name, default and meaning of each setting.
     pub const LIST: [(&'static str, &'static str, &'static str); 9] = [
-        ("log.retention.ms", "604800000", "How long topics keep records; -1 for ever. Overrides log.retention.minutes and log.retention.hours."),
-        ("log.retention.minutes", "10080", "How long topics keep records; -1 for ever. Overrides log.retention.hours."),
-        ("log.retention.hours", "168", "How long topics keep records; -1 for ever."),
-        ("log.retention.bytes", "-1", "How many bytes each partition keeps; -1 for no limit."),
-        ("log.segment.bytes", "1073741824", "The size at which a partition starts a new segment."),
-        ("log.cleanup.policy", "delete", "How topics drop old records: delete, compact, or both."),
-        ("message.max.bytes", "1048588", "The largest batch that topics accept, after compression."),
-        ("min.insync.replicas", "2", "Replicas that must be in sync for a write, or all where a partition has fewer. If unset, a cluster of fewer than 3 brokers uses 1."),
-        ("default.replication.factor", "-1", "Replicas of a topic that names no number; -1 for one on each broker, up to 3."),
+        (
+            "log.retention.ms",
+            "604800000",
+            "How long topics keep records; -1 for ever. Overrides log.retention.minutes and log.retention.hours.",
+        ),
+        (
+            "log.retention.minutes",
+            "10080",
+            "How long topics keep records; -1 for ever. Overrides log.retention.hours.",
+        ),
+        (
+            "log.retention.hours",
+            "168",
+            "How long topics keep records; -1 for ever.",
+        ),
+        (
+            "log.retention.bytes",
+            "-1",
+            "How many bytes each partition keeps; -1 for no limit.",
+        ),
+        (
+            "log.segment.bytes",
+            "1073741824",
+            "The size at which a partition starts a new segment.",
+        ),
+        (
+            "log.cleanup.policy",
+            "delete",
+            "How topics drop old records: delete, compact, or both.",
+        ),
+        (
+            "message.max.bytes",
+            "1048588",
+            "The largest batch that topics accept, after compression.",
+        ),
+        (
+            "min.insync.replicas",
+            "2",
+            "Replicas that must be in sync for a write, or all where a partition has fewer. If unset, a cluster of fewer than 3 brokers uses 1.",
+        ),
+        (
+            "default.replication.factor",
+            "-1",
+            "Replicas of a topic that names no number; -1 for one on each broker, up to 3.",
+        ),
     ];
 
     /// Returns these defaults with one setting changed.
@@ -71,7 +107,7 @@ impl TopicDefaults {
                 return Err(format!(
                     "{} is not a setting of this broker",
                     name.escape_debug()
-                ))
+                ));
             }
         }
         Ok(self)

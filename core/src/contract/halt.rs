@@ -165,7 +165,9 @@ pub enum HaltCause {
     )]
     Decommissioned(NodeId),
     /// The cluster enforces ACLs, and this node has a peer port without a cluster key.
-    #[error("the cluster enforces ACLs, but anybody who reaches this node's peer port could act as a broker: give every node the same --cluster-key-file")]
+    #[error(
+        "the cluster enforces ACLs, but anybody who reaches this node's peer port could act as a broker: give every node the same --cluster-key-file"
+    )]
     NeedsClusterKey,
     /// The given node has recovered the cluster without this one.
     #[error(

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 
-pub use super::proxy::{Proxied, ProxiedResponse, PROXY_SINCE};
+pub use super::proxy::{PROXY_SINCE, Proxied, ProxiedResponse};
 pub use super::queues::QueueMessage;
 pub use super::transactions::{
     CoordinatorPosition, Enlist, EnlistPartition, Enlisted, Markers, PartitionMarker,

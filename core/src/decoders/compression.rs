@@ -3,8 +3,8 @@
 use bytes::{Bytes, BytesMut};
 
 use super::Script;
-use crate::batch::{check_records, parse_bare_header, BatchHeader, RecordRules, HEADER_LEN};
-use crate::work::{plain, run, WorkRequest, WorkResult};
+use crate::batch::{BatchHeader, HEADER_LEN, RecordRules, check_records, parse_bare_header};
+use crate::work::{WorkRequest, WorkResult, plain, run};
 
 /// The limit on decompressed bytes.
 const PLAIN_MAX: u64 = 1 << 20;

@@ -5,10 +5,10 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::codec::{Form, Reader};
 use crate::format::batch_index::{
-    decode_aborted, decode_entries, Owner, ABORT_ENTRY_VERSION, ENTRY_LEN, ENTRY_VERSION,
+    ABORT_ENTRY_VERSION, ENTRY_LEN, ENTRY_VERSION, Owner, decode_aborted, decode_entries,
 };
 use crate::format::frame::Frame;
-use crate::format::ring::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
+use crate::format::ring::{BLOCK_HEADER, BLOCK_MAGIC, BlockHeader};
 use crate::ids::{PartitionId, Uuid};
 
 /// Runs one of the three targets below, chosen by the first byte.

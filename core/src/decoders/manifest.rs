@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Script;
-use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
+use crate::batch::{BatchHeader, BatchSpec, build_batch, parse_header};
 use crate::codec::{Form, Reader};
 use crate::format::checkpoint::Entry;
 use crate::ids::{PartitionId, Uuid};

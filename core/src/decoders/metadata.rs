@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::image::{decode_records, encode_records, Image};
+use crate::image::{Image, decode_records, encode_records};
 
 /// Fuzzes `decode_records`, and checks that the resulting image can be rebuilt from its own snapshot records.
 pub fn metadata(input: &[u8]) {

@@ -4,9 +4,9 @@ use bytes::{Bytes, BytesMut};
 
 use super::Script;
 use crate::batch::{
-    check_records, complete, crc_holds, parse_bare_header, parse_header, place, put_varint,
-    take_record, verify, AbortedRange, BatchHeader, Marker, RawRecord, RecordRules, Stamp,
-    ABORTED_OFFSETS_MAX, CRC_START, HEADER_LEN,
+    ABORTED_OFFSETS_MAX, AbortedRange, BatchHeader, CRC_START, HEADER_LEN, Marker, RawRecord,
+    RecordRules, Stamp, check_records, complete, crc_holds, parse_bare_header, parse_header, place,
+    put_varint, take_record, verify,
 };
 use crate::codec::Malformed;
 

@@ -5,12 +5,12 @@
 use bytes::{Bytes, BytesMut};
 
 use super::Script;
-use crate::batch::{build_batch, place, BatchSpec};
-use crate::format::frame::{identity_checksum, Frame, JournalRecord};
+use crate::batch::{BatchSpec, build_batch, place};
+use crate::format::frame::{Frame, JournalRecord, identity_checksum};
 use crate::format::ring::{
-    file_header, BlockHeader, BlockSpec, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE,
+    BLOCK_HEADER, BlockHeader, BlockSpec, FIRST_PAGE, Owner, PAGE, file_header,
 };
-use crate::format::ring_scan::{scan_journal, Recovery};
+use crate::format::ring_scan::{Recovery, scan_journal};
 use crate::ids::{PartitionId, Uuid};
 use crate::log::Log;
 
@@ -49,10 +49,11 @@ pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Recovery)) {
     let ring = &recovered.ring;
     let frames = recovered.frames();
     assert!(frames.is_sorted_by_key(|(seq, _)| *seq));
-    assert!(ring
-        .live()
-        .iter()
-        .all(|block| block.page + block.pages <= ring.capacity()));
+    assert!(
+        ring.live()
+            .iter()
+            .all(|block| block.page + block.pages <= ring.capacity())
+    );
     assert!(ring.durable_seq() < ring.next_seq() && ring.next_page() <= ring.capacity());
     replay(&frames);
     goes_on(&file, recovered.ring.clone(), frames);

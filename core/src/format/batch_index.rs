@@ -6,7 +6,7 @@
 
 use bytes::{Buf, BufMut, BytesMut};
 
-use crate::batch::{AbortedRange, ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN};
+use crate::batch::{ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN, AbortedRange};
 use crate::ids::{PartitionId, Uuid};
 
 /// The size of an entry on disk.

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::frame::{is_log_dir, OFFSET_MAX};
+use super::frame::{OFFSET_MAX, is_log_dir};
 use super::producer::{OpenTransaction, Producer, TRANSACTIONS_VERSION};
 use super::ring::PAGE;
 use super::segment::{OffsetRange, Segment, SegmentName};

@@ -42,9 +42,7 @@ pub enum JournalFault {
         page_bytes: u64,
     },
     /// A block is damaged or missing although a later block attests that it was durable.
-    #[error(
-        "block {seq} is damaged or missing, though it was durable (attested up to {attested})"
-    )]
+    #[error("block {seq} is damaged or missing, though it was durable (attested up to {attested})")]
     BlockDamaged {
         /// The sequence number of the block.
         seq: u64,

@@ -6,7 +6,7 @@
 use bytes::{BufMut, Bytes};
 
 use super::batch_index::BatchEntry;
-use crate::batch::{crc_over_records, BatchHeader, HEADER_LEN};
+use crate::batch::{BatchHeader, HEADER_LEN, crc_over_records};
 use crate::codec::{Form, Malformed, Reader, Wire};
 use crate::ids::{PartitionId, Uuid};
 
@@ -294,7 +294,7 @@ impl Frame {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec};
+    use crate::batch::{BatchSpec, build_batch, parse_header};
 
     const ID: PartitionId = PartitionId {
         topic: Uuid(*b"0123456789abcdef"),
@@ -396,13 +396,15 @@ mod tests {
         let [small, large] =
             [1, 70_001].map(|size| build_batch(BatchSpec::plain(1), &[(None, &vec![7; size])]));
         let whole = |batch| {
-            vec![frame(JournalRecord::Batch {
-                after: 1,
-                committed: 2,
-                seal: 9,
-                batch,
-            })
-            .encode()]
+            vec![
+                frame(JournalRecord::Batch {
+                    after: 1,
+                    committed: 2,
+                    seal: 9,
+                    batch,
+                })
+                .encode(),
+            ]
         };
         // A client may send records that look like the start of a frame.
         let disguised = [&small[..HEADER_LEN], &of(&large)[0]].concat().into();

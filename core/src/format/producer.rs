@@ -1,7 +1,7 @@
 //! The state of one idempotent producer in one partition, as manifests store it: its epoch, its last batches, and its
 //! open transaction.
 
-use crate::batch::{sequence_after, BatchHeader};
+use crate::batch::{BatchHeader, sequence_after};
 use crate::codec::{Malformed, Reader, Type, Wire, Writer};
 use crate::schema;
 

@@ -6,13 +6,13 @@
 use bytes::{Buf, Bytes};
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::JournalFault;
 use super::frame::Frame;
 use super::pieces::Pieces;
 use super::ring::{
-    BlockHeader, Owner, Proof, Ring, BLOCK_HEADER, FILE_HEADER, FILE_MAGIC, FILE_PRELUDE,
-    FIRST_PAGE, FORMAT_VERSION, PAGE,
+    BLOCK_HEADER, BlockHeader, FILE_HEADER, FILE_MAGIC, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION,
+    Owner, PAGE, Proof, Ring,
 };
-use super::JournalFault;
 use crate::codec::{Form, Malformed, Reader};
 use crate::ids::Uuid;
 use crate::planted::Knobs;
@@ -439,7 +439,7 @@ fn assemble(
 mod tests {
     use super::*;
     use crate::format::frame::JournalRecord;
-    use crate::format::ring::{file_header, BlockSpec};
+    use crate::format::ring::{BlockSpec, file_header};
     use crate::ids::PartitionId;
     use crate::planted::Bug;
 

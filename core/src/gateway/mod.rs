@@ -17,7 +17,7 @@ mod share;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use connection::state::{is_produce, Connection};
+use connection::state::{Connection, is_produce};
 use connection::work_list::WorkList;
 use fanout::partial::Sequence;
 use fetch::session_cache::SessionCache;
@@ -31,7 +31,7 @@ use crate::dense::DenseMap;
 use crate::ids::ConnId;
 use crate::limits::Limits;
 use crate::pools::Pools;
-use crate::time::{earliest, Instant};
+use crate::time::{Instant, earliest};
 use crate::timers::Timers;
 use crate::turn::Turn;
 

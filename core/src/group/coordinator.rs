@@ -22,7 +22,7 @@ use crate::contract::{QueueDatagram, QueueSave, ShardEvent};
 use crate::error_code::ErrorCode;
 use crate::ids::ProducerIdAndEpoch;
 use crate::image::TRANSACTIONS_TOPIC;
-use crate::ledger::{Context, Decision, Ledger, Reads, Ticket, POLL_MS};
+use crate::ledger::{Context, Decision, Ledger, POLL_MS, Reads, Ticket};
 use crate::seed::Stream;
 use crate::time::{Instant, Now};
 use crate::turn::Turn;

@@ -1,11 +1,11 @@
 //! Describes a group for admin clients, including what its rebalance waits for.
 
-use super::assignment::{named, Current, Progress};
+use super::assignment::{Current, Progress, named};
 use super::classic::Phase;
 use super::consumer::preferred_assignor;
 use super::deadlines::GroupTimer;
 use super::state::ConsumerGroup;
-use super::step::{millis, Step};
+use super::step::{Step, millis};
 use super::view::GroupView;
 use crate::api::*;
 use crate::error_code::ErrorCode;

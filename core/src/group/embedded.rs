@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::assignment::{by_topic, Partition, Partitions};
+use super::assignment::{Partition, Partitions, by_topic};
 use crate::codec::{Form, Reader, Wire, Writer};
 use crate::image::Image;
 use crate::schema;

@@ -28,6 +28,6 @@ pub use record::{Change, Record};
 pub(crate) use routing::offset_fetch_error;
 pub use routing::partition_of;
 pub(crate) use routing::{coordinator_of, join, refusal, split};
-pub(crate) use share::check_heartbeat as check_share_heartbeat;
 pub use share::ShareRecord;
+pub(crate) use share::check_heartbeat as check_share_heartbeat;
 pub use state::Groups;

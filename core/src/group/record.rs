@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::api::{JoinGroupRequest, PartitionsById, Protocol};
+use crate::codec::{Form, Malformed, OWN_TAG, Reader, Wire, Writer};
 use crate::codec::{read_versioned, write_versioned};
-use crate::codec::{Form, Malformed, Reader, Wire, Writer, OWN_TAG};
 use crate::ids::Uuid;
 use crate::schema;
 

@@ -7,7 +7,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::assignment::{partitions_of, Current, Partition, Partitions};
+use super::assignment::{Current, Partition, Partitions, partitions_of};
 use super::pending::{OffsetKey, PendingOffset, PendingOffsets};
 use super::record::{
     Change, ClassicValue, EpochValue, MemberValue, OffsetValue, Record, TargetEpochValue,

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::classic::{check_join, join_error, sync_error, ClassicGroup, Phase};
-use super::consumer::{check_heartbeat, Draft, Refusal, Subscribed};
+use super::classic::{ClassicGroup, Phase, check_join, join_error, sync_error};
+use super::consumer::{Draft, Refusal, Subscribed, check_heartbeat};
 use super::deadlines::GroupTimer;
-use super::embedded::{self, Subscription, CONSUMER};
+use super::embedded::{self, CONSUMER, Subscription};
 use super::record::ClassicValue;
 use super::share::{self, Assignment, Members, ShareGroup};
 use super::state::{ConsumerGroup, Group};

@@ -119,7 +119,10 @@ impl Acls {
     }
 
     /// Returns the ACLs that `filter` can match: those of its principal, or all if it names none.
-    pub fn candidates<'a>(&'a self, filter: &AclFilter) -> impl Iterator<Item = &'a AclBinding> + use<'a> {
+    pub fn candidates<'a>(
+        &'a self,
+        filter: &AclFilter,
+    ) -> impl Iterator<Item = &'a AclBinding> + use<'a> {
         let bound = filter.principal.as_deref().map_or(Unbounded, Included);
         let patterns = self.index.range::<str, _>((bound, bound));
         let names = patterns.flat_map(|(_, it)| it.values());
@@ -149,20 +152,22 @@ pub fn matching_prefixes<'a: 'b, 'b>(
 ) -> impl Iterator<Item = &'a Rules> + 'b {
     // Every remaining match is a prefix of `rest`, and so sorts no later than it.
     let mut rest = Some(name);
-    std::iter::from_fn(move || loop {
-        let name = rest?;
-        let (key, rules) = prefixes
-            .range::<str, _>((Unbounded, Included(name)))
-            .next_back()?;
-        if name.starts_with(key) {
-            rest = key
-                .char_indices()
-                .next_back()
-                .map(|(last, _)| &name[..last]);
-            return Some(rules);
+    std::iter::from_fn(move || {
+        loop {
+            let name = rest?;
+            let (key, rules) = prefixes
+                .range::<str, _>((Unbounded, Included(name)))
+                .next_back()?;
+            if name.starts_with(key) {
+                rest = key
+                    .char_indices()
+                    .next_back()
+                    .map(|(last, _)| &name[..last]);
+                return Some(rules);
+            }
+            let shared = name.chars().zip(key.chars()).take_while(|(a, b)| a == b);
+            rest = Some(&name[..shared.map(|it| it.0.len_utf8()).sum()]);
         }
-        let shared = name.chars().zip(key.chars()).take_while(|(a, b)| a == b);
-        rest = Some(&name[..shared.map(|it| it.0.len_utf8()).sum()]);
     })
 }
 

@@ -1,6 +1,6 @@
 //! The configs by which the controller moves replicas itself: decommissioning and automatic rebalancing.
 
-use super::record::{value_of, ConfigEntry};
+use super::record::{ConfigEntry, value_of};
 use super::throttles::rate_of;
 
 /// The feature level from which the metadata may hold these configs.

@@ -1,7 +1,7 @@
 //! The configs of dead letters (KIP-1191): those of a share group, of its dead letter topic and of the cluster.
 
 use super::config_keys::{Key, Kind};
-use super::record::{value_of, ConfigEntry};
+use super::record::{ConfigEntry, value_of};
 use crate::config::boolean;
 use crate::principal::{Identity, Principal};
 

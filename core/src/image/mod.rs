@@ -22,24 +22,24 @@ pub(crate) mod stopping;
 pub(crate) mod throttles;
 pub(crate) mod topic_config;
 
-pub use config_keys::{broker_name_of, LISTED_CONFIGS};
+pub use config_keys::{LISTED_CONFIGS, broker_name_of};
 pub use dead_letters::DeadLetterConfig;
 pub use group_config::GroupConfig;
-pub use internal_topics::{fold_name, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
+pub use internal_topics::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, fold_name};
 pub(crate) use internal_topics::{is_internal, is_reserved};
 pub use numeric_configs::is_cluster_config;
 pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{
-    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
-    DeletedEpochRecord, LevelRecord, MemberRecord, PartitionState, PartitionsRecord,
-    ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
-    TransactionsRecord, UnregisterRecord, FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE,
-    TRANSACTIONS_SINCE, TRANSACTION_FEATURE,
+    ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss, DeletedEpochRecord, FEATURE, LEVEL,
+    LevelRecord, MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, RemoveTopicRecord, SHARE_FEATURE, SHARE_GROUPS_SINCE,
+    TRANSACTION_FEATURE, TRANSACTIONS_SINCE, TopicRecord, TransactionsRecord, UnregisterRecord,
+    decode_records, encode_records,
 };
-pub use security::{AuthorizerMode, Security, AUTHORIZER_MODE, SUPER_USERS};
+pub use security::{AUTHORIZER_MODE, AuthorizerMode, SUPER_USERS, Security};
 pub use security_records::{
-    AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SaltKeyRecord,
-    SECURITY_SINCE,
+    AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SECURITY_SINCE,
+    SaltKeyRecord,
 };
 pub(crate) use share_config::ShareConfig;
 pub use state::{Image, Topic};

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::dead_letters;
-use super::record::{value_of, ConfigEntry, BACKOFF_SINCE, SHARE_GROUPS_SINCE};
+use super::record::{BACKOFF_SINCE, ConfigEntry, SHARE_GROUPS_SINCE, value_of};
 use crate::config::number;
 
 /// The feature level from which the metadata may hold the two timeouts.

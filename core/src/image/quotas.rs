@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::collections::BTreeMap;
 
 use super::security_records::QuotaRecord;
-use crate::api::{QuotaEntity, ENTITY_CLIENT_ID, ENTITY_IP, ENTITY_USER};
+use crate::api::{ENTITY_CLIENT_ID, ENTITY_IP, ENTITY_USER, QuotaEntity};
 
 /// What a quota limits, per second and broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -6,10 +6,10 @@
 
 use bytes::Bytes;
 
-use super::config_keys::{sets_ignored, IGNORED_SINCE};
+use super::config_keys::{IGNORED_SINCE, sets_ignored};
 use super::security_records::{
-    AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SaltKeyRecord,
-    SECURITY_SINCE,
+    AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SECURITY_SINCE,
+    SaltKeyRecord,
 };
 use crate::api::{AclBinding, Listener, RESOURCE_BROKER};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};

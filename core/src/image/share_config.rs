@@ -6,7 +6,7 @@ use super::config_keys::{Key, Kind};
 use super::dead_letters;
 use super::numeric_configs::*;
 use super::quote::Quote;
-use super::record::{value_of, BACKOFF_SINCE, SHARE_GROUPS_SINCE};
+use super::record::{BACKOFF_SINCE, SHARE_GROUPS_SINCE, value_of};
 use super::state::Image;
 use crate::config::{boolean, number};
 
@@ -30,12 +30,42 @@ pub(crate) static SHARE_NUMBERS: [NumericConfig; 7] = [
 
 /// The configs that only a group has.
 pub(crate) const SHARE_KEYS: [Key; 6] = [
-    Key::new(ASSIGNMENT_INTERVAL, Kind::Int, "0", "No effect: a group assigns its partitions whenever its members change."),
-    Key::new(OFFSET_RESET, Kind::Text, "latest", "Where a new queue begins: latest, earliest, or by_duration: and an ISO 8601 duration."),
-    Key::new(ISOLATION, Kind::Text, "read_uncommitted", "With read_committed, the group gets the records of a transaction only once it has committed."),
-    Key::new(RENEW, Kind::Boolean, "true", "Whether members may renew their locks."),
-    Key::new(dead_letters::TOPIC, Kind::Text, "", "The topic for records that are rejected or reach the delivery limit. Its name begins with errors.deadletterqueue.topic.name.prefix."),
-    Key::new(dead_letters::COPIES_RECORDS, Kind::Boolean, "false", "Whether a dead letter has the key, the value and the headers of its record."),
+    Key::new(
+        ASSIGNMENT_INTERVAL,
+        Kind::Int,
+        "0",
+        "No effect: a group assigns its partitions whenever its members change.",
+    ),
+    Key::new(
+        OFFSET_RESET,
+        Kind::Text,
+        "latest",
+        "Where a new queue begins: latest, earliest, or by_duration: and an ISO 8601 duration.",
+    ),
+    Key::new(
+        ISOLATION,
+        Kind::Text,
+        "read_uncommitted",
+        "With read_committed, the group gets the records of a transaction only once it has committed.",
+    ),
+    Key::new(
+        RENEW,
+        Kind::Boolean,
+        "true",
+        "Whether members may renew their locks.",
+    ),
+    Key::new(
+        dead_letters::TOPIC,
+        Kind::Text,
+        "",
+        "The topic for records that are rejected or reach the delivery limit. Its name begins with errors.deadletterqueue.topic.name.prefix.",
+    ),
+    Key::new(
+        dead_letters::COPIES_RECORDS,
+        Kind::Boolean,
+        "false",
+        "Whether a dead letter has the key, the value and the headers of its record.",
+    ),
 ];
 
 impl NumericConfig {

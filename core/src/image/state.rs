@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 
 use super::balancing::{self, is_on};
-use super::internal_topics::{fold_name, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use super::numeric_configs::{is_cluster_config, BROKER_SESSION};
+use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, fold_name};
+use super::numeric_configs::{BROKER_SESSION, is_cluster_config};
 use super::record::{
-    value_of, DeletedEpochRecord, TransactionsRecord, DELETED_EPOCH_SINCE, SHARE_FEATURE,
-    USED_FEATURES,
+    DELETED_EPOCH_SINCE, DeletedEpochRecord, SHARE_FEATURE, TransactionsRecord, USED_FEATURES,
+    value_of,
 };
 use super::security::Security;
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
     PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
 };
-use crate::api::{TopicRef, RESOURCE_BROKER, RESOURCE_GROUP};
+use crate::api::{RESOURCE_BROKER, RESOURCE_GROUP, TopicRef};
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId, Uuid};
@@ -713,9 +713,11 @@ mod tests {
             &[topic(1, "a"), topic(2, "a")][..],
             &[topic(1, "a"), topic(1, "b"), topic(2, "b")],
         ] {
-            assert!(fold(records)
-                .fault()
-                .is_some_and(|fault| fault.contains("a name has two topics")));
+            assert!(
+                fold(records)
+                    .fault()
+                    .is_some_and(|fault| fault.contains("a name has two topics"))
+            );
         }
     }
 }

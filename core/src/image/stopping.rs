@@ -3,8 +3,8 @@
 //! Such a broker is fenced, so that it leaves every ISR, but it still answers clients. Metadata goes on listing it, because
 //! some clients retry at a partition's former leader, and fail if they cannot find that broker.
 
-use super::record::{value_of, ConfigEntry, ConfigsRecord, MemberRecord, Record};
 use super::Image;
+use super::record::{ConfigEntry, ConfigsRecord, MemberRecord, Record, value_of};
 use crate::ids::NodeId;
 
 /// The name of a pseudo broker resource whose configs list those brokers, as node id and incarnation. No request can name

@@ -1,6 +1,6 @@
 //! Parses the configs that throttle replicas while they catch up (KIP-73), as `kafka-reassign-partitions` sets them.
 
-use super::record::{value_of, ConfigEntry};
+use super::record::{ConfigEntry, value_of};
 use crate::ids::NodeId;
 
 /// The names of the throttle configs for one direction.

@@ -143,7 +143,7 @@ impl TopicConfig {
             "segment.bytes" => drop(number(name, value, SMALLEST_SEGMENT, i32::MAX.into())?),
             // `GzipCompression.LevelValidator`
             "compression.gzip.level" if number(name, value, -1, 9)? == 0 => {
-                return Err(one_of(name, "-1 or a number from 1 to 9", value))
+                return Err(one_of(name, "-1 or a number from 1 to 9", value));
             }
             _ => {}
         }
@@ -205,7 +205,7 @@ impl TopicConfig {
                             name,
                             "producer, uncompressed, gzip, snappy, lz4 or zstd",
                             value,
-                        ))
+                        ));
                     }
                     Some(codec) => Some(codec as i16),
                 }

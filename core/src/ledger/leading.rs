@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::clock::Clock;
 use super::loading::{AppliedState, LogSize};
 use super::rules::{Context, Decision, Ledger, Reads, Ticket};
-use crate::batch::{build_nullable, into_transactional, BatchSpec};
+use crate::batch::{BatchSpec, build_nullable, into_transactional};
 use crate::format::ring::PAGE;
 use crate::ids::ProducerIdAndEpoch;
 use crate::time::Instant;

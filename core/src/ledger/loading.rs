@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::rules::{Ledger, Reads};
-use crate::batch::{parse_header, take_record, Marker, HEADER_LEN};
+use crate::batch::{HEADER_LEN, Marker, parse_header, take_record};
 use crate::disk::{DiskDone, DiskResult};
 use crate::ids::ProducerIdAndEpoch;
 use crate::log::{ColdRead, Log, ReadPlan};
@@ -213,7 +213,7 @@ impl<L: Ledger> Loading<L> {
                     .log_mut()
                     .cache_index_page(page, *wanted, bytes, now) =>
             {
-                return Ok(())
+                return Ok(());
             }
             (ColdRead::Data { rows, .. }, Ok(DiskDone::Data(bytes))) => {
                 let verified = replica.log().verify_batches(rows, bytes);

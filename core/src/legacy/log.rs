@@ -17,22 +17,23 @@ use crate::time::Instant;
 pub use crate::batch::{is_compressed, is_transactional, is_zstd};
 pub use crate::format::{checkpoint, pieces, ring as journal};
 pub use crate::log::{
-    precheck_batch as unfit_at_sight, validate_checked as admit_checked, CompactionDue as Cleaning,
-    OrphanScanStep as Looked, PageStart as IndexEntry, SegmentVerifier as Walk,
-    SequenceCheck as Verdict, TimeLookup as Place, ValidatedBatch as Admitted, Verified as Found,
+    CompactionDue as Cleaning, OrphanScanStep as Looked, PageStart as IndexEntry,
+    SegmentVerifier as Walk, SequenceCheck as Verdict, TimeLookup as Place,
+    ValidatedBatch as Admitted, Verified as Found, precheck_batch as unfit_at_sight,
+    validate_checked as admit_checked,
 };
 
 #[doc(hidden)]
 pub mod frame {
     pub use crate::format::frame::{
-        batch_pieces, checksum, identity_checksum as seal, is_log_dir as is_folder, may_be_extent,
-        Frame, JournalRecord as Fact, METADATA_DIR, OFFSET_MAX, TOPICS,
+        Frame, JournalRecord as Fact, METADATA_DIR, OFFSET_MAX, TOPICS, batch_pieces, checksum,
+        identity_checksum as seal, is_log_dir as is_folder, may_be_extent,
     };
 }
 
 #[doc(hidden)]
 pub mod rows {
-    pub use crate::format::batch_index::{BatchEntry as Row, Owner, ENTRY_LEN as ROW_LEN};
+    pub use crate::format::batch_index::{BatchEntry as Row, ENTRY_LEN as ROW_LEN, Owner};
 
     use crate::format::{batch_index::decode_entries, planted::decode_unchecked};
 

@@ -10,7 +10,7 @@ pub mod api {
 }
 
 pub mod batch {
-    pub use crate::batch::{parse_bare_header as header_alone, HEADER_LEN as HEAD_LEN};
+    pub use crate::batch::{HEADER_LEN as HEAD_LEN, parse_bare_header as header_alone};
 }
 
 pub mod contract {
@@ -26,11 +26,11 @@ pub mod ids {
 
 pub mod metadata {
     pub use crate::image::{
-        broker_name_of, decode_records, encode_records, fold_name, ConfigEntry, ConfigsRecord,
-        ControllerRecord, DataLoss, DeletedEpochRecord, GroupConfig, Image, LevelRecord,
-        MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-        RegisterBrokerRecord, RemoveTopicRecord, ThrottleKeys, Topic, TopicConfig, TopicRecord,
-        UnregisterRecord, FEATURE, LEVEL, LISTED_CONFIGS, OFFSETS_TOPIC,
+        ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss, DeletedEpochRecord, FEATURE,
+        GroupConfig, Image, LEVEL, LISTED_CONFIGS, LevelRecord, MemberRecord, OFFSETS_TOPIC,
+        PartitionState, PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
+        RemoveTopicRecord, ThrottleKeys, Topic, TopicConfig, TopicRecord, UnregisterRecord,
+        broker_name_of, decode_records, encode_records, fold_name,
     };
 }
 

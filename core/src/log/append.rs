@@ -5,11 +5,11 @@ use bytes::Bytes;
 use super::validate::{bad_request, invalid, refused_by_log};
 use super::{AppendError, Log, OffsetRange, SequenceCheck, TailBatch, ValidatedBatch};
 use crate::batch::{
-    attributes_of, place, verify, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEADER_LEN,
+    ATTRIBUTE_LOG_APPEND_TIME, BatchHeader, HEADER_LEN, attributes_of, place, verify,
 };
 use crate::error_code::ErrorCode;
 use crate::format::batch_index::BatchEntry;
-use crate::format::frame::{identity_checksum, OFFSET_MAX};
+use crate::format::frame::{OFFSET_MAX, identity_checksum};
 
 /// A batch that is in the log, newly or as a duplicate.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,7 +48,7 @@ impl Log {
                     next_offset,
                     log_append_time_ms: self.append_time_of(base_offset),
                     frames: None,
-                })
+                });
             }
         }
         self.check_transaction(validated.header())?;
@@ -287,7 +287,7 @@ impl Log {
 mod tests {
     use super::*;
     use crate::batch::{
-        build_batch, complete, BatchSpec, ATTRIBUTE_CONTROL, ATTRIBUTE_TRANSACTIONAL,
+        ATTRIBUTE_CONTROL, ATTRIBUTE_TRANSACTIONAL, BatchSpec, build_batch, complete,
     };
     use crate::ids::{PartitionId, Uuid};
 

@@ -79,7 +79,7 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec, HEADER_LEN};
+    use crate::batch::{BatchSpec, HEADER_LEN, build_batch, parse_header};
     use crate::log::Segment;
 
     const HOUR: i64 = 3_600_000;

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 
 use super::{Log, OffsetRange, Page, Prefix};
-use crate::batch::{parse_bare_header, HEADER_LEN};
+use crate::batch::{HEADER_LEN, parse_bare_header};
 use crate::format::batch_index::BatchEntry;
 
 impl Log {

@@ -37,17 +37,17 @@ pub use crate::legacy::log::*;
 pub use append::Appended;
 pub use compaction::CompactionDue;
 pub use persist::Position;
-pub use producer::{OpenTransaction, Producer, Producers, Refused, SequenceCheck, PRODUCER_WINDOW};
+pub use producer::{OpenTransaction, PRODUCER_WINDOW, Producer, Producers, Refused, SequenceCheck};
 pub use read::{ColdRead, Prefix, ReadPlan, TimeLookup};
 pub use retention::{Ages, Retention};
 pub use segment::{
-    AbortPage, Job, OffsetRange, OrphanScanStep, Page, PageStart, Segment, SegmentName,
-    SegmentVerifier, Verified, SET_ASIDE,
+    AbortPage, Job, OffsetRange, OrphanScanStep, Page, PageStart, SET_ASIDE, Segment, SegmentName,
+    SegmentVerifier, Verified,
 };
 pub use tail::TailBatch;
 pub use transactions::AbortSearch;
 pub use truncate::Committed;
-pub use validate::{precheck_batch, validate_checked, AppendError, ValidatedBatch};
+pub use validate::{AppendError, ValidatedBatch, precheck_batch, validate_checked};
 
 use compaction::CleanerState;
 use persist::Persisted;

@@ -7,10 +7,10 @@ use bytes::Bytes;
 
 use super::segment::CachedPage;
 use super::{Log, OffsetRange, Page, SegmentName, TailBatch};
-use crate::batch::{parse_bare_header, verify, BatchHeader, HEADER_LEN};
+use crate::batch::{BatchHeader, HEADER_LEN, parse_bare_header, verify};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
-use crate::format::batch_index::{decode_aborted, decode_entries, BatchEntry, Owner, ENTRY_LEN};
+use crate::format::batch_index::{BatchEntry, ENTRY_LEN, Owner, decode_aborted, decode_entries};
 use crate::format::frame::identity_checksum;
 use crate::format::planted::decode_unchecked;
 use crate::time::Instant;

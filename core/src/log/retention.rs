@@ -259,7 +259,7 @@ impl Log {
 mod tests {
 
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec, HEADER_LEN};
+    use crate::batch::{BatchSpec, HEADER_LEN, build_batch, parse_header};
     use crate::ids::{PartitionId, Uuid};
 
     /// Returns the time at which a block was written: 1,000 ms for block 1, and so on. Block 0 means staged, which is

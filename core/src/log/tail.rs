@@ -6,8 +6,8 @@ use std::ops::{Deref, RangeBounds};
 use bytes::Bytes;
 
 use crate::batch::{
-    attributes_of, parse_bare_header, AbortedRange, BatchHeader, ABORTING_MARKER_LEN,
-    ATTRIBUTE_CONTROL,
+    ABORTING_MARKER_LEN, ATTRIBUTE_CONTROL, AbortedRange, BatchHeader, attributes_of,
+    parse_bare_header,
 };
 use crate::format::batch_index::BatchEntry;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::batch::{build_batch, parse_bare_header, place, BatchHeader, BatchSpec};
+use crate::batch::{BatchHeader, BatchSpec, build_batch, parse_bare_header, place};
 use crate::codec::{Form, Reader};
 use crate::disk::{DiskDone, DiskRequest};
 use crate::error_code::ErrorCode;
@@ -451,10 +451,12 @@ fn a_lookup_does_not_go_back_to_before_the_log_start() {
     let mut stored = Stored::of(&[&[(1, 100)]]);
     [2, 3].into_iter().for_each(|next| stored.plain(next, 100));
     stored.log.advance_committed(3);
-    assert!(!stored
-        .log
-        .begin_write_behind(&|_| 0, (9, 3), false, &mut 0)
-        .is_empty());
+    assert!(
+        !stored
+            .log
+            .begin_write_behind(&|_| 0, (9, 3), false, &mut 0)
+            .is_empty()
+    );
     stored.log.start_at(2);
     assert_eq!(
         wanted(stored.log.below(3).locate_time(100, &mut 0)),

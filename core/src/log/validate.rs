@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use super::Log;
 use crate::batch::{
-    attributes_of, check_records, crc_holds, parse_header, BatchError, BatchHeader, Checked,
-    Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_LOG_APPEND_TIME, CODEC_ZSTD,
-    HEADER_LEN,
+    ATTRIBUTE_COMPRESSION, ATTRIBUTE_LOG_APPEND_TIME, BatchError, BatchHeader, CODEC_ZSTD, Checked,
+    Compression, HEADER_LEN, RecordRules, Stamp, attributes_of, check_records, crc_holds,
+    parse_header,
 };
 use crate::error_code::ErrorCode;
 
@@ -272,7 +272,7 @@ pub(super) fn invalid(error: BatchError, records: &[u8]) -> AppendError {
         ),
         BatchError::Malformed => (CorruptMessage, "the batch's length is invalid"),
         BatchError::BadCounts if crc_holds(records, records.len()) => {
-            return AppendError::of_log(InvalidRecord, "the batch's counts or offsets are invalid")
+            return AppendError::of_log(InvalidRecord, "the batch's counts or offsets are invalid");
         }
         BatchError::BadCounts | BatchError::BadCrc => (CorruptMessage, "the CRC does not match"),
     };

@@ -8,25 +8,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::config_checks::{
-    check_cluster, check_dead_letter_name, check_level, check_topic, entries, Set,
+    Set, check_cluster, check_dead_letter_name, check_level, check_topic, entries,
 };
-use super::defaults::{with_fallbacks, MIN_ISR};
+use super::defaults::{MIN_ISR, with_fallbacks};
 use super::removal::check_decommission;
 use super::security::authorizer;
-use super::space::{doubled, invalid_config, invalid_request, split, Budget, Refusal};
+use super::space::{Budget, Refusal, doubled, invalid_config, invalid_request, split};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
+use crate::image::ShareConfig;
 use crate::image::balancing::{self, DECOMMISSIONING};
 use crate::image::config_keys::{Key, Kind};
 use crate::image::data_loss::{self, DATA_LOSS};
 use crate::image::group_config::GroupConfig;
 use crate::image::quote::Quote;
-use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
+use crate::image::record::{ConfigEntry, ConfigsRecord, Record, TopicRecord, value_of};
 use crate::image::state::Image;
 use crate::image::throttles::is_rate;
-use crate::image::ShareConfig;
 use crate::principal::Principal;
 
 const FOR_ALL: &str = "this config can only be changed for all brokers: use an empty resource name (--entity-default)";
@@ -138,7 +138,7 @@ fn alter_one(
         RESOURCE_BROKER if asked.configs.iter().any(deletes_min_isr) => {
             return Err(invalid_config(format!(
                 "the cluster's {MIN_ISR} can be changed, but not deleted"
-            )))
+            )));
         }
         RESOURCE_BROKER => check_cluster(image, config, &set)?,
         _ => GroupConfig::validate(&config.settings, &set)

@@ -6,7 +6,7 @@
 //! Every member of the ISR and the ELR holds all committed records, and no other replica leads unless an operator asks
 //! for it. A leader commits nothing while the ELR is not empty, and only its own proposal clears the ELR.
 
-use super::space::{partitions_bytes, Space};
+use super::space::{Space, partitions_bytes};
 use crate::config::{Config, LISTENERS_SINCE};
 use crate::contract::peer::{IsrChange, Registration};
 use crate::ids::NodeId;

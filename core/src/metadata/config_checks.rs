@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use super::space::{check_name, invalid_config, invalid_request, Refusal};
-use crate::config::{check_batch_size, Config};
+use super::space::{Refusal, check_name, invalid_config, invalid_request};
+use crate::config::{Config, check_batch_size};
 use crate::error_code::ErrorCode;
 use crate::image::balancing::{self, BALANCING_SINCE, DECOMMISSIONING};
-use crate::image::config_keys::{sets_ignored, Key, IGNORED_SINCE};
-use crate::image::numeric_configs::{is_cluster_config, NumericConfig};
+use crate::image::config_keys::{IGNORED_SINCE, Key, sets_ignored};
+use crate::image::numeric_configs::{NumericConfig, is_cluster_config};
 use crate::image::quote::Quote;
-use crate::image::record::{value_of, ConfigEntry, BACKOFF_SINCE};
+use crate::image::record::{BACKOFF_SINCE, ConfigEntry, value_of};
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
 use crate::image::topic_config::TopicConfig;
-use crate::image::{dead_letters, ShareConfig};
+use crate::image::{ShareConfig, dead_letters};
 
 /// The configs that are set on a resource, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
@@ -76,7 +76,9 @@ pub(super) fn check_dead_letter_name(
     let prefix = dead_letters::prefix(image.cluster_configs());
     if !name.starts_with(prefix) || name.starts_with("__") {
         let (prefix, name) = (Quote(prefix), Quote(name));
-        return Err(format!("{KEY} must be a topic whose name begins with `{prefix}`, and not with `__`, not '{name}'"));
+        return Err(format!(
+            "{KEY} must be a topic whose name begins with `{prefix}`, and not with `__`, not '{name}'"
+        ));
     }
     check_name(name)
 }

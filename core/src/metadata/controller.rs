@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::{decide, Space};
+use super::{Space, decide};
 use crate::api::{AclPermission, Request, Response};
 use crate::ids::{PartitionId, Uuid};
-use crate::image::{decode_records, encode_records, Image, Record};
+use crate::image::{Image, Record, decode_records, encode_records};
 use crate::ledger::{Context, Decision, Ledger, Reads};
 use crate::seed::Stream;
 use crate::turn::Turn;

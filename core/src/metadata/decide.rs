@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use super::alter::alter;
-use super::config_checks::{check_level, check_topic, entries, Set};
+use super::config_checks::{Set, check_level, check_topic, entries};
 use super::describe::of_topic;
 use super::placement::{check_placeable, has_leader, is_assignment, place};
 use super::space::{
-    check_name, doubled, invalid_config, invalid_request, own_record_bytes, split, Budget, Refusal,
-    Space, PARTITIONS_BYTES,
+    Budget, PARTITIONS_BYTES, Refusal, Space, check_name, doubled, invalid_config, invalid_request,
+    own_record_bytes, split,
 };
 use crate::api::*;
 use crate::config::Config;
@@ -17,8 +17,8 @@ use crate::ids::{PartitionId, Uuid};
 use crate::image::config_keys::LISTED_CONFIGS;
 use crate::image::quote::Quote;
 use crate::image::{
-    fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
-    TransactionsRecord, SCHEMAS_TOPIC, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
+    ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, SCHEMAS_TOPIC,
+    TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, TopicRecord, TransactionsRecord, fold_name,
 };
 
 /// The most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH` (`ReplicationControlManager`). More

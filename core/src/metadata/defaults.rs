@@ -8,7 +8,7 @@
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::image::config_keys::Key;
-use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
+use crate::image::record::{ConfigEntry, ConfigsRecord, Record, TopicRecord, value_of};
 use crate::image::{Image, TopicConfig};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";

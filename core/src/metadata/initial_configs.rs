@@ -4,15 +4,15 @@
 //! cluster without them. From then on only AlterConfigs changes them. A broker whose values differ warns at its start.
 
 use super::config_checks::{
-    check_cluster, check_level, defaults_for_topics, entries, parse_topic, Set,
+    Set, check_cluster, check_level, defaults_for_topics, entries, parse_topic,
 };
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::image::balancing::{AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_DELAY_MS_DEFAULT};
 use crate::image::config_keys::Key;
 use crate::image::numeric_configs::NumericConfig;
-use crate::image::record::{value_of, ConfigsRecord, LevelRecord, Record, LEVEL};
-use crate::image::{dead_letters, Image};
+use crate::image::record::{ConfigsRecord, LEVEL, LevelRecord, Record, value_of};
+use crate::image::{Image, dead_letters};
 
 /// Checks that a cluster at this build's feature level takes these configs for all brokers together.
 ///

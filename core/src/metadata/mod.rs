@@ -25,17 +25,17 @@ pub use crate::image::data_loss::DATA_LOSS;
 pub(crate) use alter::check_caller;
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
-pub(crate) use decide::{creation_bytes, COLLIDES, TRANSACTIONS_NEED_UPGRADE};
-pub use decide::{decide, Decision, ADDED_MAX};
+pub use decide::{ADDED_MAX, Decision, decide};
+pub(crate) use decide::{COLLIDES, TRANSACTIONS_NEED_UPGRADE, creation_bytes};
 pub(crate) use defaults::overridden_settings;
-pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
+pub(crate) use describe::{DESCRIBED_BYTES, describe_configs, list_config_resources};
 pub use initial_configs::check_cluster_configs;
 pub(crate) use initial_configs::overridden_configs;
 pub(crate) use publisher::Publisher;
 pub use removal::after_recovery;
 pub(crate) use resend::{Changes, Fate, Subjects};
-pub use space::{check_name as decide_name, partitions_max, Space};
-pub(crate) use space::{journals_capacity, NAME_MAX};
+pub(crate) use space::{NAME_MAX, journals_capacity};
+pub use space::{Space, check_name as decide_name, partitions_max};
 
 #[doc(hidden)]
 pub use crate::legacy::metadata::*;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::brokers;
 use super::placement::{check_placeable, is_assignment};
-use super::space::{partitions_bytes, Refusal, Space};
+use super::space::{Refusal, Space, partitions_bytes};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
@@ -131,7 +131,7 @@ impl Changes<'_> {
                 return (
                     ErrorCode::ThrottlingQuotaExceeded,
                     Some("the request is too large: split it into smaller ones".into()),
-                )
+                );
             }
             Ok(state) => drop(self.states.insert(id, brokers::next_state(before, state))),
         }
@@ -158,20 +158,20 @@ impl Changes<'_> {
         let former = before.former_replicas();
         let target = match &asked.replicas {
             None if before.target.is_empty() => {
-                return refuse(ErrorCode::NoReassignmentInProgress, "")
+                return refuse(ErrorCode::NoReassignmentInProgress, "");
             }
             None => former,
             Some(it) if !is_assignment(self.image, self.config, it, it.len()) => {
                 return refuse(
                     ErrorCode::InvalidReplicaAssignment,
                     "the replicas must be distinct brokers of this cluster",
-                )
+                );
             }
             Some(it) if !may_resize && it.len() != before.final_replicas().len() => {
                 return refuse(
                     ErrorCode::InvalidReplicationFactor,
                     "the request does not allow the replication factor to change",
-                )
+                );
             }
             Some(it) => it,
         };

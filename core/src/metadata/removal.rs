@@ -4,12 +4,12 @@
 //! such a directory is called lost: a recovery has given it up, and the controller has not unregistered it yet.
 
 use super::brokers::changed;
-use super::space::{invalid_request, Refusal};
+use super::space::{Refusal, invalid_request};
 use crate::config::Config;
 use crate::ids::NodeId;
+use crate::image::Image;
 use crate::image::balancing::REMOVED;
 use crate::image::record::*;
-use crate::image::Image;
 
 /// A recovery skips this many epochs, because clients and nodes may have seen some that the survivor has not.
 pub const EPOCH_MARGIN: i32 = 10_000;

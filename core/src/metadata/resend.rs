@@ -12,9 +12,9 @@ use std::hash::{Hash, Hasher};
 
 use siphasher::sip::SipHasher13;
 
+use super::Space;
 use super::alter::configs_of;
 use super::decide::{already_created, decide};
-use super::Space;
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;

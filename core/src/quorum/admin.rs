@@ -6,16 +6,16 @@ use crate::api::*;
 use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
-use crate::image::balancing::{is_balancing, BALANCING_SINCE};
+use crate::image::balancing::{BALANCING_SINCE, is_balancing};
 use crate::image::numeric_configs::NumericConfig;
 use crate::image::record::BACKOFF_SINCE;
 use crate::image::record::USED_FEATURES;
-use crate::image::{dead_letters, Image};
 use crate::image::{
-    ConfigEntry, ConfigsRecord, LevelRecord, MemberRecord, Record, Security, ShareConfig,
-    UnregisterRecord, FEATURE, LEVEL, SHARE_FEATURE, SHARE_GROUPS_SINCE, TRANSACTIONS_SINCE,
-    TRANSACTIONS_TOPIC, TRANSACTION_FEATURE,
+    ConfigEntry, ConfigsRecord, FEATURE, LEVEL, LevelRecord, MemberRecord, Record, SHARE_FEATURE,
+    SHARE_GROUPS_SINCE, Security, ShareConfig, TRANSACTION_FEATURE, TRANSACTIONS_SINCE,
+    TRANSACTIONS_TOPIC, UnregisterRecord,
 };
+use crate::image::{Image, dead_letters};
 use crate::metadata::brokers;
 
 type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
@@ -29,7 +29,7 @@ pub fn decide(
     let next_voters = next_voters.unwrap_or(view.voters());
     let outcome = match request {
         Request::DescribeQuorum(it) => {
-            return Some((Vec::new(), Response::DescribeQuorum(describe(view, it))))
+            return Some((Vec::new(), Response::DescribeQuorum(describe(view, it))));
         }
         Request::UnregisterBroker(it) => unregister(view, it.node, next_voters),
         Request::UpdateFeatures(it) => update(view, it, next_voters).map(|records| {

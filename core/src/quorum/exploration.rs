@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 use super::election::{Election, LogEnd, Role, Vote};
 use super::voters::Change;
 use crate::config::Config;
-use crate::contract::peer::{Address, Status, VoterSet, QUORUM_SHARD};
+use crate::contract::peer::{Address, QUORUM_SHARD, Status, VoterSet};
 use crate::ids::NodeId;
 use crate::partition::{CommitRule, Leadership};
 use crate::replication::small_logs::SmallLogs;
-use crate::search::{explore, in_turn, is_full, Model};
+use crate::search::{Model, explore, in_turn, is_full};
 use crate::seed::{Key, Seed, Stream};
 use crate::time::Instant;
-use crate::turn::{Turn, NO_IMAGE};
+use crate::turn::{NO_IMAGE, Turn};
 
 /// These roles never time out. A waiting node also stands for a follower.
 const WAITING: Role = Role::Waiting {

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::api::table::{find, Api, ApiRequest};
+use crate::api::table::{Api, ApiRequest, find};
 use crate::api::*;
 use crate::codec::{Reader, Wire, Writer};
 use crate::contract::peer::{Address, Forwarded, PeerMessage};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::election::{within, LogEnd, SESSION_MS};
+use super::election::{LogEnd, SESSION_MS, within};
 use crate::broker::NodeState;
 use crate::contract::peer::{Address, FormerProcess, Recovery, Registration, Status};
 use crate::contract::{HaltCause, ShardEvent};

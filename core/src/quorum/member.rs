@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::controlling::{Controlling, Plan};
-use super::election::{within, Election, ElectionStatus, LogEnd, Vote, SESSION_MS, STATUS_MS};
+use super::election::{Election, ElectionStatus, LogEnd, SESSION_MS, STATUS_MS, Vote, within};
 use super::forwarding::Outgoing;
 use super::lease::Lease;
-use super::lineage::{has_later_start, progress_of, Lineage};
+use super::lineage::{Lineage, has_later_start, progress_of};
 use super::view::{Process, View};
 use crate::api::{Listener, Request, Response};
 use crate::broker::NodeState;
@@ -15,7 +15,7 @@ use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
 use crate::contract::{HaltCause, PeerReport, QuorumReport, ShardEvent};
 use crate::ids::{Caller, NodeId, ShardId, Uuid};
-use crate::image::{Image, Record, LEVEL};
+use crate::image::{Image, LEVEL, Record};
 use crate::metadata::{Command, Space};
 use crate::partition::{CommitRule, Leadership, Replica};
 use crate::principal::Identity;
@@ -246,7 +246,7 @@ impl Member {
                 if planted!(turn, BusyControllerMissesHeartbeats)
                     && self.controlling.unfinished() > 0 => {}
             PeerMessage::Status(status) if from.node != turn.config.node => {
-                return self.receive_status(turn, from, to, status)
+                return self.receive_status(turn, from, to, status);
             }
             PeerMessage::Leaving(it) => self.election.lose(from, it.sequence),
             PeerMessage::Request(it) if self.leads() && it.epoch == self.state.epoch => {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::election::{Election, Vote};
 use crate::contract::peer::{Recovery, Registration};
 use crate::ids::NodeId;
-use crate::image::{Image, LevelRecord, MemberRecord, Record, LEVEL};
+use crate::image::{Image, LEVEL, LevelRecord, MemberRecord, Record};
 use crate::metadata::{brokers, removal};
 use crate::turn::Turn;
 

@@ -11,9 +11,9 @@ use crate::contract::peer::*;
 use crate::disk::DiskResult;
 use crate::ids::{NodeId, OpId, OpOwner, PartitionId};
 use crate::log::{ColdRead, ReadPlan, SegmentVerifier, Verified};
-use crate::metadata::{shard_of, METADATA};
+use crate::metadata::{METADATA, shard_of};
 use crate::partition::Replica;
-use crate::storage::{piece_bytes, Storage};
+use crate::storage::{Storage, piece_bytes};
 use crate::time::Instant;
 use crate::turn::Turn;
 

@@ -18,7 +18,7 @@ use crate::image::{
 };
 use crate::metadata::brokers;
 use crate::partition::{Leadership, Replica};
-use crate::search::{explore, in_turn, is_full, Model};
+use crate::search::{Model, explore, in_turn, is_full};
 
 const ID: PartitionId = PartitionId {
     topic: Uuid([1; 16]),
@@ -203,7 +203,7 @@ impl Model for Partition {
             Step::Fence(_) | Step::Decide(_)
                 if state.controller.partition_epoch == self.changes =>
             {
-                return None
+                return None;
             }
             Step::Fence(at) => {
                 let image = self.image(&state.controller, Some(at));

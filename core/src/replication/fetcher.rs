@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::position::position_of;
 use super::throttle::Throttle;
-use crate::contract::peer::*;
 use crate::contract::ShardEvent;
+use crate::contract::peer::*;
 use crate::dense::{DenseMap, PartitionSet};
 use crate::ids::PartitionId;
 use crate::image::ThrottleKeys;

@@ -31,14 +31,14 @@ use fetcher::Fetcher;
 use isr::InSync;
 use server::Server;
 
-use crate::contract::peer::{Address, Copied, Datagram, PeerMessage};
 use crate::contract::PartitionResult;
+use crate::contract::peer::{Address, Copied, Datagram, PeerMessage};
 use crate::disk::DiskResult;
 use crate::ids::{NodeId, OpId, PartId, PartitionId};
 use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
-use crate::time::{earliest, Instant};
+use crate::time::{Instant, earliest};
 use crate::turn::Turn;
 
 /// This broker's role in replicating the metadata log. The roles in topics' partitions come from the metadata image.

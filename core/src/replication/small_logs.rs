@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::position::{compare_position, is_match, position_of};
-use crate::batch::{build_batch, place, BatchSpec};
+use crate::batch::{BatchSpec, build_batch, place};
 use crate::config::Knobs;
 use crate::ids::{NodeId, Uuid};
 use crate::image::TopicConfig;
@@ -37,9 +37,10 @@ impl SmallLogs {
                     *epoch,
                     None,
                 );
-                assert!(log
-                    .append_replicated(offset, &[header, records].concat().into(), 0)
-                    .is_ok());
+                assert!(
+                    log.append_replicated(offset, &[header, records].concat().into(), 0)
+                        .is_ok()
+                );
             }
             log.made_durable(log.position());
             log

@@ -9,8 +9,8 @@
 use crate::contract::peer::Continuation;
 use crate::dense::PartitionSet;
 use crate::ids::{NodeId, PartitionId};
-use crate::image::balancing::{self, REBALANCE_RATE, REBALANCE_RATE_DEFAULT};
 use crate::image::ThrottleKeys;
+use crate::image::balancing::{self, REBALANCE_RATE, REBALANCE_RATE_DEFAULT};
 use crate::time::Instant;
 use crate::turn::Turn;
 

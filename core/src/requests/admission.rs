@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use super::pending::{Batch, Blocked};
 use super::Requests;
+use super::pending::{Batch, Blocked};
 use crate::config::Config;
 use crate::ids::{Caller, ConnId};
 use crate::storage::Storage;

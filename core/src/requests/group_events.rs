@@ -22,10 +22,10 @@ pub fn send_group_event(
         Event::Loaded | Event::Committed(..) | Event::Snapshot(_) => return,
         Event::Failed(why) => return turn.note(ShardEvent::CannotLoad { why }),
         Event::Parked(Client(Caller { shard: to, token })) => {
-            return turn.send_to_shard(to, ShardMessage::Parked { token })
+            return turn.send_to_shard(to, ShardMessage::Parked { token });
         }
         Event::Reply(Leader(leader), Reply::Saved(saved)) => {
-            return datagrams::send(turn, leader, PeerMessage::Queues(QueueMessage(*saved)))
+            return datagrams::send(turn, leader, PeerMessage::Queues(QueueMessage(*saved)));
         }
         Event::Reply(Client(caller), Reply::Client(response)) => (caller, Ok(response)),
         Event::Refused(Client(caller), code) => (caller, Err(code)),

@@ -20,12 +20,12 @@ pub(crate) use isolation::Isolation;
 pub(crate) use pending::{AwaitsMetadata, Batch, Blocked};
 pub(crate) use produce::validation::shed_error;
 pub(crate) use query::lookups::Lookup;
-pub(crate) use transactions::{unverified_error, Requester, Unverified};
+pub(crate) use transactions::{Requester, Unverified, unverified_error};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use disk_reads::DiskReads;
-use fair_queue::{bytes_of, FairQueue, QUANTUM_BYTES};
+use fair_queue::{FairQueue, QUANTUM_BYTES, bytes_of};
 use fetch::sessions::FetchSessions;
 use fetch::waiters::FetchWaiters;
 use pending::PendingRequest;

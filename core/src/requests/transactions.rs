@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use super::Requests;
 use super::isolation::Isolation;
 use super::pending::Batch;
-use super::Requests;
 use crate::api::{PartitionOutcome, Request, TxnOffsetCommitRequest};
-use crate::batch::{parse_header, BatchHeader, Marker};
+use crate::batch::{BatchHeader, Marker, parse_header};
 use crate::contract::peer::{Address, CoordinatorPosition};
 use crate::contract::{PartitionRequest, PartitionResult, TransactionRef};
 use crate::error_code::ErrorCode;

@@ -1,11 +1,11 @@
 //! The client's side of a login, for the command line and the simulator.
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 
 use super::mechanism::{Mechanism, ScramHash};
-use super::messages::{attribute, base64, escape, scram_text, Fault};
-use super::scram::{client_key, xor, ScramCredential, ITERATIONS};
+use super::messages::{Fault, attribute, base64, escape, scram_text};
+use super::scram::{ITERATIONS, ScramCredential, client_key, xor};
 use crate::secret::Secret;
 
 /// A client refuses more iterations, because a false broker could keep it busy with them.

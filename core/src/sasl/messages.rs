@@ -1,6 +1,6 @@
 //! Parses the messages that a client sends during a login. Anybody can send them, so no error repeats their text.
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 
 use crate::secret::Secret;
 

@@ -10,4 +10,4 @@ mod scram;
 pub use client::{ClientLogin, SaslClient};
 pub use mechanism::{Mechanism, ScramHash};
 pub(crate) use scram::ScramServer;
-pub use scram::{ScramCredential, ITERATIONS, SALT_BYTES};
+pub use scram::{ITERATIONS, SALT_BYTES, ScramCredential};

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 
 use super::mechanism::ScramHash;

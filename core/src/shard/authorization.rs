@@ -1,6 +1,6 @@
 //! Decides rights for a driver's own APIs, such as the schema registry, with the ACLs and the audit log of Kafka's.
 
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::access::Rights;
 use crate::api::{AclOperation, AclResourceType};
 use crate::contract::{Audit, Effects, Origin, ShardEvent};

@@ -1,6 +1,6 @@
 //! Connects the group and transaction coordinators to `storage/`: loads their partitions, and appends their records.
 
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::config::Config;
 use crate::contract::{Effects, ShardEvent};
 use crate::error_code::ErrorCode;

@@ -1,15 +1,15 @@
 //! Routes inputs, messages from other shards and storage events to the component that handles them.
 
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::contract::{Effects, HaltCause, Input, Origin, ShardEvent, ShardMessage, ShardResponse};
 use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, OpOwner, PartId, ShardId};
-use crate::image::{AuthorizerMode, Record, OFFSETS_TOPIC};
+use crate::image::{AuthorizerMode, OFFSETS_TOPIC, Record};
 use crate::ledger::{Ledger, Ledgers};
-use crate::metadata::{overridden_configs, overridden_settings, METADATA};
+use crate::metadata::{METADATA, overridden_configs, overridden_settings};
 use crate::partition::{Replica, Watermark};
 use crate::quorum::lease;
-use crate::requests::{send_group_event, Lookup};
+use crate::requests::{Lookup, send_group_event};
 use crate::share::FIRST_READ_TOKEN;
 use crate::storage::{Released, Storage};
 use crate::time::Now;

@@ -9,7 +9,7 @@ use crate::gateway::Gateway;
 use crate::ids::Caller;
 use crate::image::Image;
 use crate::ledger::{Event, Following, Ledgers, Preview, Proposal};
-use crate::metadata::{creation_bytes, Command, Controller, Publisher, METADATA};
+use crate::metadata::{Command, Controller, METADATA, Publisher, creation_bytes};
 use crate::partition::Replica;
 use crate::principal::Identity;
 use crate::quorum::Member;

@@ -21,7 +21,7 @@ mod settle;
 mod tests;
 mod transactions;
 
-pub use crate::broker::{standalone_local_store, LOCAL_STORE, OTHER_VOTERS};
+pub use crate::broker::{LOCAL_STORE, OTHER_VOTERS, standalone_local_store};
 pub use crate::broker::{RecoveryRefusal, Takeover};
 #[doc(hidden)]
 pub use crate::legacy::storage::shard::*;

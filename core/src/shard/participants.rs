@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::api::Request;
 use crate::batch::{BatchHeader, Marker};
 use crate::contract::peer::{Address, PartitionMarker};
@@ -11,7 +11,7 @@ use crate::error_code::ErrorCode;
 use crate::group::Command;
 use crate::ids::{Caller, PartitionId, ProducerIdAndEpoch};
 use crate::partition::{Replica, Watermark};
-use crate::requests::{send_coordinator_response, unverified_error, Batch, Requester, Unverified};
+use crate::requests::{Batch, Requester, Unverified, send_coordinator_response, unverified_error};
 use crate::time::Now;
 use crate::transaction::{Opening, Released, Write};
 

@@ -1,12 +1,12 @@
 //! Routes the datagrams of other brokers, and runs the cluster's part of a turn.
 
-use super::{turn, Shard};
-use crate::contract::peer::{Datagram, PeerMessage};
+use super::{Shard, turn};
 use crate::contract::Effects;
+use crate::contract::peer::{Datagram, PeerMessage};
 use crate::datagrams::is_for_this_shard;
 use crate::requests::Requester;
 use crate::time::Now;
-use crate::transaction::{coordinator_of, Command};
+use crate::transaction::{Command, coordinator_of};
 
 impl Shard {
     /// Passes a datagram to the component that handles it.

@@ -1,9 +1,9 @@
 //! Connects the queues of share groups to their coordinators, and to the gateways that want their lag.
 
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::contract::peer::Address;
 use crate::contract::{Discarded, Effects, QueueDatagram};
-use crate::group::{coordinator_of, Command};
+use crate::group::{Command, coordinator_of};
 use crate::requests::Requester;
 use crate::time::Now;
 

@@ -1,6 +1,6 @@
 //! Connects `requests/` to `storage/`: starts each part of a request, and runs the writes that are admitted.
 
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::api::{Request, Response};
 use crate::batch::is_transactional;
 use crate::contract::{
@@ -11,7 +11,7 @@ use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::principal::Identity;
 use crate::quorum::lease;
-use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Requester, Requests};
+use crate::requests::{AwaitsMetadata, Batch, Blocked, Requester, Requests, shed_error};
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::transaction::check_abort;

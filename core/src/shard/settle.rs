@@ -1,9 +1,9 @@
 //! Ends a turn, and computes when the next one is due.
 
 use super::dispatch::PARTS_IN_TURN;
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::contract::{Effects, Halt};
-use crate::time::{earliest, Instant, Now};
+use crate::time::{Instant, Now, earliest};
 
 impl Shard {
     /// Ends a turn: fires due timers, runs the queued work, and writes the journal block.

@@ -1,13 +1,13 @@
 //! Connects the transaction coordinator to its callers, to the sender of its markers, and to the participants.
 
-use super::{turn, Shard};
+use super::{Shard, turn};
 use crate::contract::peer::{CoordinatorPosition, PeerMessage};
 use crate::contract::{Effects, ShardEvent, ShardMessage, ShardResponse};
 use crate::datagrams;
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId};
 use crate::ledger::Event;
-use crate::requests::{send_coordinator_response, Requester};
+use crate::requests::{Requester, send_coordinator_response};
 use crate::time::{Instant, Now};
 use crate::transaction::{Record, Reply, TransactionCoordinator};
 
@@ -57,7 +57,7 @@ impl Shard {
             Event::Committed(_, records) => return self.send_markers(id, Some(&records)),
             Event::Failed(why) => return turn.note(ShardEvent::CannotLoad { why }),
             Event::Parked(Requester::Client(Caller { shard, token })) => {
-                return turn.send_to_shard(shard, ShardMessage::Parked { token })
+                return turn.send_to_shard(shard, ShardMessage::Parked { token });
             }
             Event::Parked(_) | Event::Snapshot(_) => return,
             Event::Reply(requester, reply) => (requester, Ok(reply)),

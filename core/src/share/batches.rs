@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::queue::{Budget, Plan, Queue};
 use super::span::PendingId;
 use crate::api::{AbortFilter, PartitionFetched};
-use crate::batch::{parse_bare_header, BatchHeader};
+use crate::batch::{BatchHeader, parse_bare_header};
 use crate::contract::OpenRange;
 use crate::error_code::ErrorCode;
 use crate::image::ShareConfig;

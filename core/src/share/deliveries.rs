@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::hosted::QueueKey;
 use super::pending::{Acquired, Leaving, PendingRequest};
-use super::span::{len, SpanState};
+use super::span::{SpanState, len};
 use super::{PendingId, Queues};
 use crate::contract::Worker;
 use crate::ids::{Caller, PartitionId};

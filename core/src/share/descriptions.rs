@@ -1,7 +1,7 @@
 //! Tells a gateway what only a leader knows of queues: where their logs end, and who holds their locks.
 
-use super::hosted::QueueKey;
 use super::Queues;
+use super::hosted::QueueKey;
 use crate::api::OpenOffsets;
 use crate::contract::peer::{Address, PeerMessage, QueueMessage};
 use crate::contract::{LogBounds, QueueDatagram, QueueDescription};

@@ -1,7 +1,7 @@
 //! Takes a fetch through its partitions, responds with what it has acquired, and parks it if that is nothing.
 
 use super::hosted::QueueKey;
-use super::pending::{fetch_of, fetch_response, Part, PendingRequest, Phase};
+use super::pending::{Part, PendingRequest, Phase, fetch_of, fetch_response};
 use super::{PendingId, Queues};
 use crate::contract::{ShardMessage, ShardResponse};
 use crate::error_code::ErrorCode;

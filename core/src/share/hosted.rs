@@ -18,11 +18,11 @@ use crate::contract::{OpenRange, QueueReport, QueueSave, QueueSaved, QueueValue}
 use crate::datagrams::Backoff;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::image::{dead_letters, ShareConfig};
+use crate::image::{ShareConfig, dead_letters};
 use crate::partition::Replica;
 use crate::quorum::SESSION_MS;
 use crate::seed::Stream;
-use crate::time::{earliest, Instant};
+use crate::time::{Instant, earliest};
 use crate::turn::Turn;
 
 /// How often a queue without records reads its value while fetches want some. That is how it learns of a reset.

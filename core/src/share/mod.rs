@@ -25,7 +25,7 @@ mod span;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use hosted::{bytes_of, Hosted, QueueKey};
+use hosted::{Hosted, QueueKey, bytes_of};
 use pending::{Leaving, PendingRequest};
 use queue::Plan;
 use repeats::Applied;
@@ -38,7 +38,7 @@ use crate::ledger::Clock;
 use crate::limits::SHARES_MAX;
 use crate::seed::Stream;
 use crate::storage::Storage;
-use crate::time::{earliest, Instant};
+use crate::time::{Instant, earliest};
 use crate::timers::Timers;
 use crate::turn::Turn;
 

@@ -1,9 +1,9 @@
 //! Loads and unloads queues, and follows up on each change of one: its readers, its parked fetches and its timer.
 
-use super::hosted::{bytes_of, Hosted, QueueKey, NO_MEMORY};
+use super::Queues;
+use super::hosted::{Hosted, NO_MEMORY, QueueKey, bytes_of};
 use super::queue::Queue;
 use super::span::len;
-use super::Queues;
 use crate::contract::{DeadLetter, Discarded};
 use crate::error_code::ErrorCode;
 use crate::partition::Replica;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::span::{len, push, AttemptContext, PendingId, Span, SpanState};
+use super::span::{AttemptContext, PendingId, Span, SpanState, len, push};
 use crate::api::{AcknowledgeType, OpenOffsets};
 use crate::contract::{OpenRange, QueueValue, Worker};
 use crate::image::ShareConfig;

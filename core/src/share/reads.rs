@@ -2,9 +2,9 @@
 
 use super::batches::Acquisition;
 use super::hosted::{QueueKey, State};
-use super::pending::{fetch_of, Part, Phase};
+use super::pending::{Part, Phase, fetch_of};
 use super::queue::{Plan, Queue};
-use super::{PendingId, Queues, Read, FIRST_READ_TOKEN};
+use super::{FIRST_READ_TOKEN, PendingId, Queues, Read};
 use crate::api::{PartitionFetch, PartitionFetched, PartitionOffset, PartitionOffsetQuery};
 use crate::contract::{
     Internal, PartitionRequest, PartitionResult, ShardMessage, ShardParts, ShardRequest,

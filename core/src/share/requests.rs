@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::hosted::{QueueKey, Waiter};
-use super::pending::{acknowledge_response, Fetch, Part, PendingRequest, Phase};
+use super::pending::{Fetch, Part, PendingRequest, Phase, acknowledge_response};
 use super::repeats::Sender;
 use super::{PendingId, Queues};
 use crate::api::AcknowledgeType;

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use super::hosted::{QueueKey, State};
 use super::Queues;
+use super::hosted::{QueueKey, State};
 use crate::contract::peer::{PeerMessage, QueueMessage};
 use crate::contract::{QueueDatagram, QueueSave, QueueSaved};
-use crate::datagrams::{leader_of, send, PARTITIONS_PER_DATAGRAM};
+use crate::datagrams::{PARTITIONS_PER_DATAGRAM, leader_of, send};
 use crate::error_code::ErrorCode;
 use crate::group::coordinator_of;
 use crate::ids::PartitionId;

@@ -6,9 +6,9 @@
 
 use bytes::Bytes;
 
-use super::journal::Change;
 use super::Storage;
-use crate::batch::{headers_in, parse_header, producer_id_of, BatchHeader, Marker};
+use super::journal::Change;
+use crate::batch::{BatchHeader, Marker, headers_in, parse_header, producer_id_of};
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;

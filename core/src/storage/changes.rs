@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 
+use super::Storage;
 use super::journal::Change;
 use super::replicas::Requester;
-use super::Storage;
 use crate::error_code::ErrorCode;
 use crate::format::frame::{Frame, JournalRecord};
 use crate::ids::{NodeId, PartitionId};

@@ -70,7 +70,7 @@ use crate::ids::{OpId, PartitionId};
 use crate::log::Log;
 use crate::partition::Replica;
 use crate::seed::Stream;
-use crate::time::{earliest, Instant, Now};
+use crate::time::{Instant, Now, earliest};
 use crate::turn::Turn;
 
 /// How many replicas [`Storage::check_sample`] checks at once.

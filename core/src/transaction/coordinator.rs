@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::activity::{Activity, Parked};
 use super::describe::{describe, list};
 use super::record::{Record, TransactionState};
-use super::requests::{self, id_of, refusal, Command};
+use super::requests::{self, Command, id_of, refusal};
 use super::state::Transactions;
 use super::transitions::Transition;
 use crate::api::{Request, Response};
@@ -172,7 +172,7 @@ impl PendingDecision<'_> {
         let error = match outcome {
             Ok(reply) => return self.decision.replies.push((request.ticket, reply)),
             Err(ErrorCode::ConcurrentTransactions) if may_park => {
-                return self.soft.activity.park(id, request, resumed)
+                return self.soft.activity.park(id, request, resumed);
             }
             Err(ErrorCode::ConcurrentTransactions) => ErrorCode::CoordinatorNotAvailable,
             Err(error) => error,

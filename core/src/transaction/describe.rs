@@ -69,7 +69,7 @@ pub fn list(
                 return ListTransactionsResponse {
                     error: ErrorCode::InvalidRegularExpression,
                     ..ListTransactionsResponse::default()
-                }
+                };
             }
         }
     }

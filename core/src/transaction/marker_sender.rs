@@ -10,7 +10,7 @@ use super::network::{coordinator_at, leads, send_markers};
 use super::record::TransactionValue;
 use super::requests::Command;
 use crate::contract::peer::{Address, CoordinatorPosition, PartitionMarker, PeerMessage};
-use crate::datagrams::{leader_of, Backoff};
+use crate::datagrams::{Backoff, leader_of};
 use crate::ids::PartitionId;
 use crate::time::Instant;
 use crate::timers::Timers;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::contract::peer::{Address, CoordinatorPosition, Markers, PartitionMarker, PeerMessage};
-use crate::datagrams::{send, PARTITIONS_PER_DATAGRAM};
+use crate::datagrams::{PARTITIONS_PER_DATAGRAM, send};
 use crate::group::partition_of;
 use crate::ids::PartitionId;
 use crate::image::Image;

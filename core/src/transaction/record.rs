@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::codec::{Form, Malformed, OWN_TAG, Reader, Type, Wire, Writer};
 use crate::codec::{read_versioned, write_versioned};
-use crate::codec::{Form, Malformed, Reader, Type, Wire, Writer, OWN_TAG};
 use crate::ids::{PartitionId, ProducerIdAndEpoch, Uuid};
 use crate::schema;
 

@@ -72,7 +72,7 @@ impl<'a> Transition<'a> {
             // A retry, or a producer whose transaction has timed out.
             Some(value) if value.was_held(held) => value.clone(),
             Some(value) if held != ProducerIdAndEpoch::NONE && held != value.producer() => {
-                return Err(ErrorCode::ProducerFenced)
+                return Err(ErrorCode::ProducerFenced);
             }
             Some(value) if value.state == Ongoing => {
                 self.force_abort(value, held);

@@ -11,7 +11,7 @@ use crate::contract::peer::{
     Address, CoordinatorPosition, Enlist, EnlistPartition, Enlisted, PartitionMarker, PeerMessage,
 };
 use crate::contract::{ShardEvent, TransactionEvent, TransactionRef};
-use crate::datagrams::{self, leader_of, Backoff, PARTITIONS_PER_DATAGRAM};
+use crate::datagrams::{self, Backoff, PARTITIONS_PER_DATAGRAM, leader_of};
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, ProducerIdAndEpoch};
 use crate::partition::Replica;

@@ -3,9 +3,9 @@
 
 use std::io::{self, ErrorKind, Read};
 
-use super::compression::open;
 use super::WorkResult;
-use crate::batch::{narrow, BatchHeader, RecordRules, Tally};
+use super::compression::open;
+use crate::batch::{BatchHeader, RecordRules, Tally, narrow};
 use crate::codec::Malformed;
 
 /// The buffer size, in bytes. A record that fits is validated in place, and a larger one field by field.
@@ -253,7 +253,7 @@ mod tests {
 
     use super::*;
     use crate::batch::{
-        build_batch, parse_bare_header, put_varint, BatchSpec, Checked, HEADER_LEN,
+        BatchSpec, Checked, HEADER_LEN, build_batch, parse_bare_header, put_varint,
     };
     use crate::work::samples::KINDS;
 

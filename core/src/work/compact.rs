@@ -4,8 +4,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::compression::{compress, compress_tightly, plain};
-use super::keys::{lasts, KeyMap};
-use super::{Filter, WorkResult, PLAIN_LOGGED_MAX};
+use super::keys::{KeyMap, lasts};
+use super::{Filter, PLAIN_LOGGED_MAX, WorkResult};
 use crate::batch::*;
 use crate::codec::Malformed;
 

@@ -10,8 +10,8 @@ use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
 use zstd::zstd_safe::CParameter;
 
 use super::lz4::Lz4;
-use super::{bad, PLAIN_LOGGED_MAX};
-use crate::batch::{Compression, ATTRIBUTE_COMPRESSION};
+use super::{PLAIN_LOGGED_MAX, bad};
+use crate::batch::{ATTRIBUTE_COMPRESSION, Compression};
 
 /// The largest expansion factor of a snappy block: a 3-byte copy element yields at most 64 bytes.
 const SNAPPY_GROWTH_MAX: usize = 32;

@@ -6,7 +6,7 @@
 use std::hash::Hasher;
 use std::io::{self, Read};
 
-use lz4_flex::block::{decompress_into, DecompressError};
+use lz4_flex::block::{DecompressError, decompress_into};
 use twox_hash::XxHash32;
 
 use super::bad;

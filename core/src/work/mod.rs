@@ -16,7 +16,7 @@ mod records;
 mod samples;
 
 #[cfg(feature = "work")]
-pub use compression::{compress, plain, BadCompression};
+pub use compression::{BadCompression, compress, plain};
 #[cfg(feature = "work")]
 pub use records::run;
 

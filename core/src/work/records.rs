@@ -160,7 +160,7 @@ fn next_record(plain: &mut impl BufRead) -> io::Result<(i64, i64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_bare_header, BatchSpec, HEADER_LEN};
+    use crate::batch::{BatchSpec, HEADER_LEN, build_batch, parse_bare_header};
     use crate::work::samples::KINDS;
     use bytes::Bytes;
 

@@ -17,10 +17,12 @@ fn a_shard_reads_beyond_max_bytes_for_its_first_partition_only() {
         world.stall_link(1, 0);
         world.queue(0, Request::Fetch(fetch("a", &all, 1_000, 0)), 100);
         world.run();
-        let [ShardMessage::Answer {
-            answer: ShardResponse::Partitions(results),
-            ..
-        }] = &world.held_messages[..]
+        let [
+            ShardMessage::Answer {
+                answer: ShardResponse::Partitions(results),
+                ..
+            },
+        ] = &world.held_messages[..]
         else {
             panic!("{:?}", world.held_messages);
         };

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use seedlog_core::batch::{complete, HEADER_LEN};
+use seedlog_core::batch::{HEADER_LEN, complete};
 use seedlog_core::work::Weight;
 
 use super::*;
@@ -208,11 +208,7 @@ fn what_follows_a_batch_that_was_left_is_not_taken_before_it() {
                 ..BatchSpec::plain(1_700_000_000_000)
             };
             let plain = build_batch(spec, &[(None, &[7; 5_000][..])]);
-            if packed {
-                pack(&plain)
-            } else {
-                plain
-            }
+            if packed { pack(&plain) } else { plain }
         };
         let mut world = World::start(1);
         world.topic("a", 1);

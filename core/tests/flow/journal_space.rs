@@ -164,11 +164,13 @@ fn a_deleted_topic_makes_room_though_the_ring_has_no_page_left_to_say_so() {
         .map(|number| format!("new-{number}"))
         .chain(["b".into()])
     {
-        assert!(world
-            .disk
-            .files
-            .keys()
-            .any(|file| file.starts_with(&folder)));
+        assert!(
+            world
+                .disk
+                .files
+                .keys()
+                .any(|file| file.starts_with(&folder))
+        );
         world.ask(1, create(&name, &[]));
         let topics = vec![named(&name).into()];
         world.ask(
@@ -179,11 +181,13 @@ fn a_deleted_topic_makes_room_though_the_ring_has_no_page_left_to_say_so() {
             }),
         );
     }
-    assert!(!world
-        .disk
-        .files
-        .keys()
-        .any(|file| file.starts_with(&folder)));
+    assert!(
+        !world
+            .disk
+            .files
+            .keys()
+            .any(|file| file.starts_with(&folder))
+    );
 }
 
 #[test]
@@ -332,13 +336,15 @@ fn large_requests_wait_for_a_slow_write_behind_before_small_ones_do() {
     let mut world = with_little_memory(2);
     world.stall_writes("topics/");
     let waiting =
-        [(0, 70_000, TAIL_BYTES), (1, 7_000, 2 * TAIL_BYTES)].map(|(conn, size, bound)| loop {
-            let is_over = tail_bytes(&world) >= bound;
-            let call = world.queue(conn, produce("a", conn as i32, -1, batch(size)), 100);
-            world.run();
-            assert_eq!(world.take_response(call).is_none(), is_over, "{size}");
-            if is_over {
-                break call;
+        [(0, 70_000, TAIL_BYTES), (1, 7_000, 2 * TAIL_BYTES)].map(|(conn, size, bound)| {
+            loop {
+                let is_over = tail_bytes(&world) >= bound;
+                let call = world.queue(conn, produce("a", conn as i32, -1, batch(size)), 100);
+                world.run();
+                assert_eq!(world.take_response(call).is_none(), is_over, "{size}");
+                if is_over {
+                    break call;
+                }
             }
         });
     world.resume_disk();

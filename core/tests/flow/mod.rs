@@ -12,10 +12,10 @@ mod shard_messages;
 mod stalled;
 mod unread;
 
-use crate::driver::{self, assert_finds, Driver};
+use crate::driver::{self, Driver, assert_finds};
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch, parse_header};
 use seedlog_core::config::Config;
 use seedlog_core::contract::{CloseReason, Effects, Input};
 use seedlog_core::disk::DiskRequest;

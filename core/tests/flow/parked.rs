@@ -345,11 +345,7 @@ fn lookups_without_recursion(shards: u16) {
     world.pass(300);
     // Each connection's responses are in order.
     world.responses.sort_by_key(|row| row.0);
-    let order: Vec<_> = world
-        .responses
-        .iter()
-        .map(|row| (row.0 .0, row.1))
-        .collect();
+    let order: Vec<_> = world.responses.iter().map(|row| (row.0.0, row.1)).collect();
     assert_eq!(order, calls);
     for (at, (conn, _, response)) in world.responses.drain(..).enumerate() {
         if let Some((_, offset)) = (at % 5).checked_sub(1).map(|at| times[at]) {

@@ -9,7 +9,7 @@ use seedlog_core::error_code::ErrorCode::{
 use seedlog_core::image::AuthorizerMode;
 use seedlog_core::principal::Principal;
 
-use super::broker::{login, Broker, SCRAM};
+use super::broker::{Broker, SCRAM, login};
 use super::requests::*;
 
 fn mode(broker: &Broker) -> AuthorizerMode {
@@ -141,10 +141,12 @@ fn a_peer_port_without_a_key_rules_out_enforce() {
     broker
         .driver
         .boot(configs.into_iter().map(|it| (it, [9; 32])));
-    assert!(broker
-        .driver
-        .failure()
-        .is_some_and(|it| it.contains("--cluster-key-file")));
+    assert!(
+        broker
+            .driver
+            .failure()
+            .is_some_and(|it| it.contains("--cluster-key-file"))
+    );
 }
 
 #[test]

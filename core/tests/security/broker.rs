@@ -182,7 +182,7 @@ impl Broker {
         self.driver
             .closes
             .iter()
-            .find(|it| it.0 .0 == conn)
+            .find(|it| it.0.0 == conn)
             .map(|it| it.1)
     }
 

@@ -7,7 +7,7 @@ use seedlog_core::planted::Bug;
 use seedlog_core::principal::Principal;
 use seedlog_core::sasl::{ClientLogin, Mechanism};
 
-use super::broker::{finds, login, Broker, SCRAM};
+use super::broker::{Broker, SCRAM, finds, login};
 use super::requests::*;
 
 fn token(broker: &Broker, user: &str, left_ms: i64) -> ClientLogin {
@@ -54,9 +54,10 @@ fn a_connection_without_a_login_is_not_served_and_does_not_stay() {
     let ids = [metadata(None), produce("t", 1, 1)].map(|it| broker.driver.queue(eager, it, 1));
     broker.driver.run();
     assert_eq!(broker.closed(eager), Some(CloseReason::NotLoggedIn));
-    assert!(ids
-        .iter()
-        .all(|it| broker.driver.take_response(*it).is_none()));
+    assert!(
+        ids.iter()
+            .all(|it| broker.driver.take_response(*it).is_none())
+    );
     let fetched = broker.admin(Request::Fetch(fetch("t", 0, 0)));
     assert!(
         format!("{fetched:?}").contains("high_watermark: 0"),
@@ -136,9 +137,10 @@ fn a_renewal_is_small_and_a_waiting_login_holds_no_pool() {
     let (conn, _) = broker.try_login(token(&broker, "a", 0));
     broker.driver.stop_for(1_000);
     let huge = broker.log_in(conn, token(&broker, &"a".repeat(64 << 10), 0));
-    assert!(huge
-        .error_message
-        .is_some_and(|it| it.contains("SASL message is too long")));
+    assert!(
+        huge.error_message
+            .is_some_and(|it| it.contains("SASL message is too long"))
+    );
 
     let conn = broker.connect(1, Principal::ANONYMOUS);
     broker.call(

@@ -1,7 +1,7 @@
 //! Builds the requests of these tests, and reads the outcomes in their responses.
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::ScramHash;
 

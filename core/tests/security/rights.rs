@@ -1,8 +1,8 @@
 //! What a client may do and see under ACLs.
 
-use seedlog_core::api::table::CORE_APIS;
 use seedlog_core::api::AclOperation::*;
 use seedlog_core::api::AclResourceType::{Cluster, Group, Topic};
+use seedlog_core::api::table::CORE_APIS;
 use seedlog_core::api::*;
 use seedlog_core::contract::{AuditEvent, CloseReason};
 use seedlog_core::error_code::ErrorCode::{
@@ -10,7 +10,7 @@ use seedlog_core::error_code::ErrorCode::{
 };
 use seedlog_core::planted::Bug;
 
-use super::broker::{finds, Broker};
+use super::broker::{Broker, finds};
 use super::requests::*;
 use super::transactions::about_transaction;
 
@@ -556,12 +556,14 @@ fn the_mode_log_allows_and_audits_what_enforce_denies() {
         let conn = broker.as_user("a");
         broker.audit();
         assert_eq!(broker.error(conn, produce("t", 1, 1)), error);
-        let [AuditEvent::Denied {
-            api: "Produce",
-            is_enforced,
-            denials,
-            omitted: 0,
-        }] = &broker.audit()[..]
+        let [
+            AuditEvent::Denied {
+                api: "Produce",
+                is_enforced,
+                denials,
+                omitted: 0,
+            },
+        ] = &broker.audit()[..]
         else {
             panic!("no denial in the mode {mode}");
         };

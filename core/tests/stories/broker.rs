@@ -10,7 +10,7 @@ use seedlog_core::contract::{Halt, ShardEvent};
 use seedlog_core::ids::Uuid;
 use seedlog_core::limits::Limits;
 use seedlog_core::partition::Replica;
-use seedlog_core::shard::{shards_to_run, Shard};
+use seedlog_core::shard::{Shard, shards_to_run};
 
 use crate::driver::{self, Driver};
 

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch, parse_header};
 use seedlog_core::ids::Uuid;
 
-use super::broker::{place, Broker};
+use super::broker::{Broker, place};
 
 impl Broker {
     pub(super) fn create(
@@ -65,11 +65,13 @@ impl Broker {
     }
 
     pub(super) fn remove(&mut self, name: &str) -> Vec<String> {
-        let topics = vec![TopicRef {
-            name: name.into(),
-            id: Uuid::ZERO,
-        }
-        .into()];
+        let topics = vec![
+            TopicRef {
+                name: name.into(),
+                id: Uuid::ZERO,
+            }
+            .into(),
+        ];
         match self.call(Request::DeleteTopics(DeleteTopicsRequest {
             topics,
             topic_names: Vec::new(),

@@ -6,7 +6,7 @@ use seedlog_core::error_code::ErrorCode::InvalidRecordState;
 use seedlog_core::message;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, Broker};
+use super::broker::{Broker, ask};
 use super::configs::set;
 use super::queues::ten_records;
 use super::worker::*;

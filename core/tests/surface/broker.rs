@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 use seedlog_core::config::{Config, Settings};
 use seedlog_core::contract::{Input, ShardEvent};
 use seedlog_core::disk::DiskRequest;

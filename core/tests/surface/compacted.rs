@@ -9,7 +9,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, fetch_of, Broker};
+use super::broker::{Broker, ask, fetch_of};
 use super::configs::set;
 use crate::driver::assert_finds;
 

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{complete, parse_header, verify, HEADER_LEN};
+use seedlog_core::batch::{HEADER_LEN, complete, parse_header, verify};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
 
-use super::broker::{ask, fetch_of, Broker};
+use super::broker::{Broker, ask, fetch_of};
 
 pub type Resource = (i8, &'static str);
 

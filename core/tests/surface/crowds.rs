@@ -4,9 +4,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 
-use super::broker::{ask, named, Broker};
+use super::broker::{Broker, ask, named};
 use super::expiry::commit_of;
-use super::members::{coordinator, coordinator_within, Classic, Consumer};
+use super::members::{Classic, Consumer, coordinator, coordinator_within};
 
 /// Limits under which no stalled reader is closed during a test.
 const PATIENT: Limits = Limits {

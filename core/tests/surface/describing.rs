@@ -3,7 +3,7 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use super::broker::{ask, Broker};
+use super::broker::{Broker, ask};
 
 fn request(names: &[&str], limit: i32, cursor: Option<Cursor>) -> DescribeTopicPartitionsRequest {
     let topics = names.iter().map(|it| Named {

@@ -5,7 +5,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded::{self, PartitionsByName, Subscription};
 
 use super::broker::ask;
-use super::members::{coordinator, listed, Classic, Consumer};
+use super::members::{Classic, Consumer, coordinator, listed};
 
 /// Builds the JoinGroup of a cooperative member of `g` that subscribes to `t` and owns these partitions.
 fn join_owning(member_id: &str, partitions: &[i32]) -> JoinGroupRequest {

@@ -4,9 +4,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, named, Broker};
+use super::broker::{Broker, ask, named};
 use super::joining::join_of;
-use super::members::{coordinator, listed, Classic, Consumer};
+use super::members::{Classic, Consumer, coordinator, listed};
 use crate::driver::assert_finds;
 
 /// Offsets are kept for a minute.

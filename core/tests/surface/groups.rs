@@ -6,7 +6,7 @@ use seedlog_core::error_code::ErrorCode;
 use super::broker::{ask, named};
 use super::expiry::commit_of;
 use super::joining::join_of;
-use super::members::{coordinator, listed, Classic};
+use super::members::{Classic, coordinator, listed};
 
 #[test]
 fn each_member_that_leaves_an_unknown_group_gets_its_own_error() {

@@ -8,7 +8,7 @@ use seedlog_core::planted::Bug;
 
 use super::broker::ask;
 use super::expiry::commit_of;
-use super::members::{coordinator, coordinator_within, listed, Classic};
+use super::members::{Classic, coordinator, coordinator_within, listed};
 use crate::driver::assert_finds;
 
 /// Builds the JoinGroup of a new member that subscribes to `t` and offers `protocols` protocols.

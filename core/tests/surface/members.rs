@@ -7,7 +7,7 @@ use seedlog_core::ids::Uuid;
 use seedlog_core::limits::Limits;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, Broker};
+use super::broker::{Broker, ask};
 use super::configs::set;
 use super::expiry::commit_of;
 use crate::driver::assert_finds;

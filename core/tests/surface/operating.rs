@@ -4,7 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
-use super::broker::{ask, Broker};
+use super::broker::{Broker, ask};
 
 #[test]
 fn it_is_a_quorum_of_one_that_does_not_change() {

@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode::{self, InvalidRecordState};
 use seedlog_core::limits::Limits;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, named, Broker};
+use super::broker::{Broker, ask, named};
 use super::configs::set;
 use super::transactional::{self, Producer};
 use super::worker::*;

@@ -4,7 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 
-use super::broker::{ask, fetch_of, named, Broker};
+use super::broker::{Broker, ask, fetch_of, named};
 
 /// A client's side of a session on the topic `t`.
 struct Session {

@@ -6,7 +6,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 use seedlog_core::message;
 
-use super::broker::{ask, fetch_of, Broker};
+use super::broker::{Broker, ask, fetch_of};
 use super::configs::{alter, set};
 use super::members::listed;
 use super::worker::*;
@@ -328,10 +328,12 @@ fn full_memory_admits_no_new_queue_and_lets_the_others_drain() {
         .iter()
         .find(|it| it.error != OK)
         .expect("one is on the full shard");
-    assert!(refused
-        .error_message
-        .as_ref()
-        .is_some_and(|it| it.contains("max.queue.bytes")));
+    assert!(
+        refused
+            .error_message
+            .as_ref()
+            .is_some_and(|it| it.contains("max.queue.bytes"))
+    );
     assert_eq!(worker.acknowledge(broker, &[(0..5_000, Accept)]), OK);
     assert_eq!(worker.fetch(broker, 5_000), [(5_000..6_000, 1)]);
 }

@@ -5,7 +5,7 @@ use seedlog_core::contract::{Halt, Input};
 use seedlog_core::disk::{DiskError, DiskRequest};
 use seedlog_core::error_code::ErrorCode;
 
-use super::broker::{ask, fetch_of, Broker};
+use super::broker::{Broker, ask, fetch_of};
 
 fn creation(name: &str) -> Request {
     let topic = NewTopic {

@@ -3,11 +3,11 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{
-    Image, FEATURE, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, TRANSACTION_FEATURE,
+    FEATURE, Image, TRANSACTION_FEATURE, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
 };
 use seedlog_core::limits::Limits;
 
-use super::broker::{ask, named, Broker};
+use super::broker::{Broker, ask, named};
 use super::configs::{alter, set};
 
 fn find(broker: &mut Broker) -> Coordinator {
@@ -107,9 +107,10 @@ fn a_lower_level_has_no_coordinator_and_cannot_return_once_the_topic_exists() {
     assert_eq!(update(&mut broker, FEATURE, lower), None);
     let told = find(&mut broker);
     assert_eq!(told.error, ErrorCode::CoordinatorNotAvailable);
-    assert!(told
-        .error_message
-        .is_some_and(|it| it.contains("`seedlog cluster upgrade`")));
+    assert!(
+        told.error_message
+            .is_some_and(|it| it.contains("`seedlog cluster upgrade`"))
+    );
     let request = MetadataRequest {
         topics: Some(vec![named(TRANSACTIONS_TOPIC).into()]),
         allow_auto_topic_creation: true,

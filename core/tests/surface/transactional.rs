@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, into_transactional, parse_header, BatchSpec, Marker};
+use seedlog_core::batch::{BatchSpec, Marker, build_batch, into_transactional, parse_header};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 
-use super::broker::{ask, fetch_of, named, Broker};
+use super::broker::{Broker, ask, fetch_of, named};
 
 /// Starts a broker that has `__transaction_state`, and a topic `t` of four partitions.
 pub fn broker_within(settings: &[(&str, &str)], limits: Limits) -> Broker {

@@ -5,9 +5,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, named, Broker};
+use super::broker::{Broker, ask, named};
 use super::expiry::commit_of;
-use super::members::{listed, Classic, Consumer};
+use super::members::{Classic, Consumer, listed};
 use super::transactional::*;
 use crate::driver::assert_finds;
 

@@ -12,7 +12,7 @@ use seedlog_core::limits::Limits;
 use seedlog_core::metadata::shard_of;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, fetch_of, named, Broker};
+use super::broker::{Broker, ask, fetch_of, named};
 use super::transactional::*;
 use crate::driver::assert_finds;
 

@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{RequestId, Uuid};
 use seedlog_core::message;
 
-use super::broker::{ask, Broker};
+use super::broker::{Broker, ask};
 use super::configs::set;
 
 pub const OK: ErrorCode = ErrorCode::None;

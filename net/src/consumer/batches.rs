@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use seedlog_core::api::{AbortFilter, PartitionFetched};
-use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEADER_LEN};
+use seedlog_core::batch::{ATTRIBUTE_LOG_APPEND_TIME, BatchHeader, HEADER_LEN};
 use seedlog_core::codec::Malformed;
 
 use crate::records::{self, Borrowed};

@@ -11,8 +11,8 @@ mod share;
 #[cfg(test)]
 mod tests;
 
-pub use batches::{append_time, batches, read_partition, ReadError, ReadLimits};
-pub use member::{is_fenced, Member, Subscription};
+pub use batches::{ReadError, ReadLimits, append_time, batches, read_partition};
+pub use member::{Member, Subscription, is_fenced};
 pub use positions::Consumer;
 pub use requests::*;
-pub use share::{queues_request, read_acquired, Outcomes, Unreadable, Worker};
+pub use share::{Outcomes, Unreadable, Worker, queues_request, read_acquired};

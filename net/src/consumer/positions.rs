@@ -7,8 +7,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 use seedlog_core::time::Instant;
 
-use super::member::{is_fenced, Member};
-use super::requests::{topic_ref, Offsets, TopicPartition};
+use super::member::{Member, is_fenced};
+use super::requests::{Offsets, TopicPartition, topic_ref};
 
 /// See the [module](super).
 #[derive(Clone, Debug, Default)]

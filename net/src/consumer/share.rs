@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::message;
 
-use super::batches::{read_partition, ReadError, ReadLimits};
+use super::batches::{ReadError, ReadLimits, read_partition};
 use crate::records::{self, Borrowed};
 
 /// The acquire mode in which a fetch never exceeds its `max_records`.

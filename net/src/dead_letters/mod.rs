@@ -7,5 +7,5 @@
 mod letter;
 mod writer;
 
-pub use letter::{Origin, HEADER_PREFIX};
+pub use letter::{HEADER_PREFIX, Origin};
 pub use writer::{Action, Token, Warning, Writer};

@@ -16,7 +16,7 @@ use seedlog_core::time::{Instant, Now};
 
 use super::letter::Origin;
 use crate::consumer::{
-    queues_request, read_acquired, Outcomes, ReadLimits, TopicPartition, Worker,
+    Outcomes, ReadLimits, TopicPartition, Worker, queues_request, read_acquired,
 };
 use crate::proxy::{self, Attempt, Outcome, Producer, Submission, Ticket};
 use crate::records::{Borrowed, Record};

@@ -1,7 +1,7 @@
 //! The fuzz targets for single requests and responses: each is decoded, encoded and decoded again.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use seedlog_core::api::table::{find, Api, API_VERSIONS};
+use seedlog_core::api::table::{API_VERSIONS, Api, find};
 use seedlog_core::api::{ProduceRequest, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;

@@ -13,7 +13,7 @@ pub use messages::{request, request_of, response};
 pub use peers::peer_frames;
 pub use streams::{client_connection, fetched, server_connection};
 
-use seedlog_core::api::table::{Api, APIS, CORE_APIS};
+use seedlog_core::api::table::{APIS, Api, CORE_APIS};
 use seedlog_core::decoders::Target;
 
 /// The fuzz targets. Their memory bounds are high: one input byte may become a list element of a hundred bytes, a

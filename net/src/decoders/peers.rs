@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use seedlog_core::codec::Wire;
 
-use crate::peer::{decode, encode, frame_len, framed, Hello, HEADER_LEN, HELLO_BYTES_MAX};
+use crate::peer::{HEADER_LEN, HELLO_BYTES_MAX, Hello, decode, encode, frame_len, framed};
 
 /// Decodes the input as a hello and as a datagram: once as a frame, and once as the body of a well-formed frame.
 pub fn peer_frames(input: &[u8]) {

@@ -16,8 +16,8 @@ mod requests;
 mod tests;
 
 #[doc(hidden)]
-pub use in_flight::{produce_request, Session};
+pub use in_flight::{Session, produce_request};
 #[doc(hidden)]
-pub use partition::{size_bound, BATCH_BYTES};
+pub use partition::{BATCH_BYTES, size_bound};
 pub use producer::{Action, Attempt, Producer, Submission, TIMEOUT_MS};
 pub use requests::{Failure, Outcome, Ticket, Written};

@@ -1,9 +1,9 @@
 //! Tests creating, growing and deleting topics, including topics that a request names twice.
 
-use super::batches::{at, of, NOW};
+use super::batches::{NOW, at, of};
 use super::broker::Broker;
 use super::frames::Out;
-use super::topics::{told, New};
+use super::topics::{New, told};
 
 #[test]
 fn odd_configs_are_judged_as_kafka_does() {

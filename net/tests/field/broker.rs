@@ -12,7 +12,7 @@ use seedlog_net::server::Connection;
 
 use super::batches::NOW;
 use super::driver::{self, Driver};
-use super::frames::{In, Out, CORRELATION};
+use super::frames::{CORRELATION, In, Out};
 
 /// A fault for journal writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +110,7 @@ impl Broker {
         let closes = std::mem::take(&mut self.driver.closes);
         let has_halted = self.has_halted();
         for (conn, socket) in &mut self.sockets {
-            socket.closed |= has_halted || closes.iter().any(|it| it.0 .0 == *conn);
+            socket.closed |= has_halted || closes.iter().any(|it| it.0.0 == *conn);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Tests requests that name a partition or a topic twice, against the responses of Apache Kafka 4.3.
 
-use super::batches::{at, of, sequenced, stored, NOW};
-use super::calls::{fetch, fetched_topics, Patience, Topic, Wanted, PATIENT};
+use super::batches::{NOW, at, of, sequenced, stored};
+use super::calls::{PATIENT, Patience, Topic, Wanted, fetch, fetched_topics};
 use super::frames::Out;
 use super::odd_requests::{produce_all, produced_all, rows, start};
 

@@ -8,11 +8,11 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 use seedlog_net::server::Connection;
 
-use super::batches::{at, of, sized, stored, NOW};
+use super::batches::{NOW, at, of, sized, stored};
 use super::broker::Broker;
-use super::calls::{fetch, fetched, fetched_topics, named, Patience, Topic, Wanted, PATIENT};
+use super::calls::{PATIENT, Patience, Topic, Wanted, fetch, fetched, fetched_topics, named};
 use super::frames::In;
-use super::topics::{told, New};
+use super::topics::{New, told};
 
 /// Starts a broker with a topic `a` of `partitions` partitions, and connects.
 fn with_topic(shards: u16, partitions: i32) -> (Broker, u64) {
@@ -145,9 +145,11 @@ fn a_fetch_waits_until_there_is_enough_and_no_longer() {
         assert!(broker.waits(conn));
         broker.pass(1);
         let parts = fetched(11, broker.wait(conn));
-        assert!(parts
-            .iter()
-            .all(|part| part.error == 0 && part.records.is_empty()));
+        assert!(
+            parts
+                .iter()
+                .all(|part| part.error == 0 && part.records.is_empty())
+        );
         assert!(!at_once(&mut broker, conn, PATIENT, &[(named("a"), &all)]));
         broker.append(other, ("a", 5), &of(&[at(NOW)]));
         assert!(!broker.waits(conn), "data has come");

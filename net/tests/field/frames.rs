@@ -177,11 +177,7 @@ impl In {
 
     /// Reads a string, which is compact if `flexible`.
     pub fn string(&mut self, flexible: bool) -> Option<String> {
-        if flexible {
-            self.compact()
-        } else {
-            self.str()
-        }
+        if flexible { self.compact() } else { self.str() }
     }
 
     /// Reads the count of an array that must not be null.

@@ -6,7 +6,7 @@ use seedlog_core::limits::Limits;
 use seedlog_net::server::Connection;
 
 use super::broker::Broker;
-use super::frames::{In, Out, CORRELATION};
+use super::frames::{CORRELATION, In, Out};
 
 /// Builds a request header for any key, with a null client id.
 fn head(key: i16, version: i16) -> Out {

@@ -1,6 +1,6 @@
 //! Tests that clients cannot write to internal topics (Kafka's `Topic.INTERNAL_TOPICS`).
 
-use super::batches::{at, of, NOW};
+use super::batches::{NOW, at, of};
 use super::broker::Broker;
 use super::calls::{produce, produce_by_id, produced};
 use super::frames::Out;

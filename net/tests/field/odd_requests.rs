@@ -1,9 +1,9 @@
 //! Tests requests for partitions, topics and producers that cannot exist, against the responses of Apache Kafka 4.3.
 
-use super::batches::{at, batch, of, plain, Head, NOW};
+use super::batches::{Head, NOW, at, batch, of, plain};
 use super::broker::Broker;
 use super::calls::{
-    fetch, fetched, fetched_topics, named, produce, produce_by_id, produced, Topic, Wanted, PATIENT,
+    PATIENT, Topic, Wanted, fetch, fetched, fetched_topics, named, produce, produce_by_id, produced,
 };
 use super::frames::{In, Out};
 use super::topics::New;

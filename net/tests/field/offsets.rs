@@ -1,6 +1,6 @@
 //! Tests offset lookups by leader epoch and by timestamp.
 
-use super::batches::{at, batch, gzip, of, plain, Head, Record, NOW};
+use super::batches::{Head, NOW, Record, at, batch, gzip, of, plain};
 use super::broker::Broker;
 use super::calls::{list_offsets, listed};
 use super::frames::Out;

@@ -1,10 +1,10 @@
 //! Tests idempotent producers and their sequences, and the errors of a failed Produce.
 
-use super::batches::{at, of, sequenced, sized, Record, NOW};
+use super::batches::{NOW, Record, at, of, sequenced, sized};
 use super::broker::{Broker, Fault};
 use super::calls::{produce, produced};
 use super::frames::Out;
-use super::topics::{told, New};
+use super::topics::{New, told};
 
 /// Starts a broker with topic `a`, and connects.
 fn with_topic(configs: &[(&str, Option<&str>)]) -> (Broker, u64) {

@@ -1,10 +1,10 @@
 //! Tests that a batch's header must agree with its records, and that records come back unchanged.
 
 use super::batches::{
-    at, batch, gunzip, gzip, of, plain, sequenced, stored, zstd, Head, Record, HEAD, NOW,
+    HEAD, Head, NOW, Record, at, batch, gunzip, gzip, of, plain, sequenced, stored, zstd,
 };
 use super::broker::Broker;
-use super::calls::{fetch, fetched, named, produce, produced, Wanted, PATIENT};
+use super::calls::{PATIENT, Wanted, fetch, fetched, named, produce, produced};
 use super::topics::New;
 
 const A: (&str, i32) = ("a", 0);

@@ -1,6 +1,6 @@
 //! Tests that retention expires an idle topic, including its active segment.
 
-use super::batches::{at, batch, gzip, of, plain, Head, NOW};
+use super::batches::{Head, NOW, at, batch, gzip, of, plain};
 use super::broker::Broker;
 use super::topics::New;
 

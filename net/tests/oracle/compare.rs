@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 
-use seedlog_core::codec::{Field, Source, Type, OWN_TAG};
+use seedlog_core::codec::{Field, OWN_TAG, Source, Type};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 

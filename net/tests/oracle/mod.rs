@@ -15,7 +15,7 @@ use std::fmt::Debug;
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as theirs, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self, Decodable, Encodable, HeaderVersion};
-use seedlog_core::api::table::{Api, ApiRequest, APIS, CORE_APIS};
+use seedlog_core::api::table::{APIS, Api, ApiRequest, CORE_APIS};
 use seedlog_core::codec::{Form, Reader, Type, Wire, Writer};
 use seedlog_core::contract::peer;
 use seedlog_core::limits::Limits;
@@ -23,7 +23,7 @@ use seedlog_core::{api as ours, schema, with_apis};
 use seedlog_net::{client, server};
 
 use compare::{Comparison, Tree};
-use generated::{body, framed, versions, FAULTLESS, PLAIN};
+use generated::{FAULTLESS, PLAIN, body, framed, versions};
 
 /// The number of messages for each API, direction and version.
 const CASES: u64 = 48;

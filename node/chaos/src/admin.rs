@@ -4,8 +4,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use seedlog_client::cluster::quorum;
-use seedlog_client::error::{check_code, first_error, with_retries, ClientError};
-use seedlog_client::reassign::{request_elections, request_moves, Moves};
+use seedlog_client::error::{ClientError, check_code, first_error, with_retries};
+use seedlog_client::reassign::{Moves, request_elections, request_moves};
 use seedlog_client::routing::Client;
 use seedlog_client::security::Security;
 use seedlog_client::topics::{
@@ -19,7 +19,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::TopicPartition;
 
 use crate::error::ChaosError;
-use crate::story::{Topic, BROKERS};
+use crate::story::{BROKERS, Topic};
 
 /// How long the brokers have to start, or to catch up after faults.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use crate::faults::{Faults, Running};
-use crate::history::{History, Moment, Workload, FIRST_COMMIT};
+use crate::history::{FIRST_COMMIT, History, Moment, Workload};
 use crate::story::Draws;
 
 /// How often a run with a bound tries each moment.

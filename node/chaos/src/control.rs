@@ -8,19 +8,19 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use hyper::body::{Body, Incoming};
-use hyper::header::{HeaderValue, CONTENT_TYPE};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::spawn_local;
 
 use crate::error::ChaosError;
 use crate::faults::Source;
 use crate::relay::accept;
-use crate::story::{parse_lines, Line};
+use crate::story::{Line, parse_lines};
 use crate::supervisor::Supervisor;
 
 const BODY_BYTES_MAX: usize = 64 << 10;

@@ -3,19 +3,19 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::future::{pending, Future};
+use std::future::{Future, pending};
 use std::io::Write;
 use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
-use tokio::task::{spawn_local, JoinHandle};
-use tokio::time::{sleep, sleep_until, timeout, Instant};
+use tokio::task::{JoinHandle, spawn_local};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::error::ChaosError;
 use crate::injector::{Active, Injector};
 use crate::relay::Fired;
-use crate::story::{parse_fault, Fault, Length, Planned, Seeded};
+use crate::story::{Fault, Length, Planned, Seeded, parse_fault};
 
 /// The most written faults that may wait, or have failed to strike.
 const NOT_STRUCK_MAX: usize = 10_000;

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
 use tokio::sync::watch;
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 
 use crate::admin::Admin;
-use crate::cluster::{log_end, Paths};
+use crate::cluster::{Paths, log_end};
 use crate::error::ChaosError;
 use crate::process::{self, Process};
 use crate::story::Feed;
@@ -91,7 +91,9 @@ impl Feeder {
             .split(", and `produce ")
             .next()
             .unwrap_or_default();
-        format!("{cause}\n`--feed-format lines` takes each line as a value, and so does `format=lines` in a story")
+        format!(
+            "{cause}\n`--feed-format lines` takes each line as a value, and so does `format=lines` in a story"
+        )
     }
 
     async fn write(

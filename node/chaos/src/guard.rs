@@ -10,11 +10,11 @@ use std::time::Duration;
 use std::{env, fs, io, thread};
 
 use rustix::process::{
-    getpid, getppid, kill_process, setpgid, setsid, wait, Pid, Signal, WaitOptions,
+    Pid, Signal, WaitOptions, getpid, getppid, kill_process, setpgid, setsid, wait,
 };
 use seedlog_base::logging::writer::report_error;
 use seedlog_base::os;
-use tokio::signal::unix::{signal, SignalKind};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 /// The guard is this binary under this name. Its arguments are the supervisor's process id and the program.

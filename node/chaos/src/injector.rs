@@ -18,12 +18,12 @@ use crate::admin;
 use crate::app::App;
 use crate::cluster::Cluster;
 use crate::error::ChaosError;
-use crate::history::{push_bounded, History, Lane, Strike};
+use crate::history::{History, Lane, Strike, push_bounded};
 use crate::membership::{self, Member};
 use crate::process::Service;
 use crate::relay::Relay;
 use crate::story::{
-    Fault, GroupRef, Members, PartitionRef, Planned, ProcessFault, Requests, Target, BROKERS,
+    BROKERS, Fault, GroupRef, Members, PartitionRef, Planned, ProcessFault, Requests, Target,
 };
 
 /// The most groups whose members are looked up for one fault.
@@ -126,7 +126,7 @@ impl Injector {
                 (strike, Effect::Instance(*fault, instance))
             }
             (Fault::Process(fault, target), _) => {
-                return self.strike_brokers(planned, *fault, target).await
+                return self.strike_brokers(planned, *fault, target).await;
             }
             (Fault::MoveLeader(named), _) => {
                 (self.move_leader(planned, named).await?, Effect::None)

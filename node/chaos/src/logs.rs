@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
-use seedlog_client::records::{fetch_request, READ_LIMITS};
+use seedlog_client::error::{ClientError, ClientErrorKind, check_code, with_retries};
+use seedlog_client::records::{READ_LIMITS, fetch_request};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{isolated_offsets, metadata, topic_ref, Isolation, EARLIEST, LATEST};
+use seedlog_client::topics::{EARLIEST, Isolation, LATEST, isolated_offsets, metadata, topic_ref};
 use seedlog_core::api::PartitionFetched;
 use seedlog_core::batch::{BatchHeader, HEADER_LEN};
 use seedlog_core::codec::Malformed;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::thread;
 
-use seedlog_client::error::{check_response, with_retries, ClientError};
+use seedlog_client::error::{ClientError, check_response, with_retries};
 use seedlog_client::routing::Client;
 use seedlog_client::{groups, queues, response};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::group::embedded::{self, Subscription, CONSUMER};
+use seedlog_core::group::embedded::{self, CONSUMER, Subscription};
 use seedlog_core::message;
 
 use crate::error::ChaosError;

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
 
-use seedlog_base::os::{check_no_listener, IS_PORTABLE};
+use seedlog_base::os::{IS_PORTABLE, check_no_listener};
 use seedlog_base::random;
 use tokio::net::{TcpListener, TcpSocket};
 

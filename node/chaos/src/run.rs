@@ -1,14 +1,14 @@
 //! Takes a run through its phases: start, faults, catching up, the last read, and the report.
 
-use std::future::{pending, Future};
+use std::future::{Future, pending};
 use std::io::{self, Write};
 use std::time::Duration;
 
 use seedlog_base::logging::writer::report_error;
-use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, sleep_until, timeout, timeout_at, Instant};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::aim::{Aim, End, IDLE_MAX};
 use crate::app::{Environment, Exit, Launcher};
@@ -16,14 +16,14 @@ use crate::cluster::Paths;
 use crate::error::ChaosError;
 use crate::faults::Source;
 use crate::feed::Feeder;
-use crate::findings::{exits, transactions, Finding, Settled};
+use crate::findings::{Finding, Settled, exits, transactions};
 use crate::guard::CANNOT_RUN;
 use crate::history::Timeline;
 use crate::injector::Injector;
 use crate::kind::Kind;
 use crate::process::STOP_TIMEOUT;
 use crate::report::Report;
-use crate::settle::{settle, SETTLE_TIMEOUT};
+use crate::settle::{SETTLE_TIMEOUT, settle};
 use crate::story::{Length, Line, Topic};
 use crate::supervisor::Supervisor;
 
@@ -32,8 +32,7 @@ const SILENCE_HINT: Duration = Duration::from_secs(10);
 /// The pause before a command that has failed is started again.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 const SILENT: &str = "no client has connected";
-const SILENT_REMEDY: &str =
-    "Take the address from the variable SEEDLOG_BOOTSTRAP, from `--env NAME`, \
+const SILENT_REMEDY: &str = "Take the address from the variable SEEDLOG_BOOTSTRAP, from `--env NAME`, \
                              or from {bootstrap} in an argument.";
 
 /// Why the application's part of a run is over.

@@ -9,12 +9,12 @@ use std::rc::Rc;
 use seedlog_base::os;
 use seedlog_server::signals::Signals;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::mpsc::{unbounded_channel, UnboundedSender};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
-use tokio::task::{spawn_local, LocalSet};
+use tokio::task::{LocalSet, spawn_local};
 
 use crate::app::{App, Environment};
-use crate::cluster::{advertised, public_port, Cluster, Paths};
+use crate::cluster::{Cluster, Paths, advertised, public_port};
 use crate::control;
 use crate::error::ChaosError;
 use crate::faults::Faults;
@@ -26,7 +26,7 @@ use crate::report::Report;
 use crate::run::Run;
 use crate::scratch::{self, Scratch};
 use crate::scripts::Scripts;
-use crate::story::{Story, BROKERS};
+use crate::story::{BROKERS, Story};
 use crate::supervisor::Supervisor;
 
 /// Carries out runs, one after another.

@@ -46,7 +46,7 @@ impl Scratch {
             match File::open(&path).and_then(|it| it.lock().map(|()| it)) {
                 Ok(_lock) if path.is_dir() => return Ok(Scratch { path, _lock }),
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(failed()(error))
+                    return Err(failed()(error));
                 }
                 _ => {}
             }

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::error::{with_retries, ClientError};
+use seedlog_client::error::{ClientError, with_retries};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{metadata, Isolation};
+use seedlog_client::topics::{Isolation, metadata};
 use seedlog_net::consumer::{Offsets, TopicPartition};
 use tokio::time::sleep;
 
 use crate::admin;
 use crate::error::ChaosError;
-use crate::findings::groups::{consumed, lags, Lags};
-use crate::findings::{copies, Due, Settled};
+use crate::findings::groups::{Lags, consumed, lags};
+use crate::findings::{Due, Settled, copies};
 use crate::history::{Commits, FIRST_COMMIT};
 use crate::logs::Log;
 use crate::scripts::Printed;

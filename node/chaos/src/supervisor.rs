@@ -101,7 +101,7 @@ impl Supervisor {
             }
             Line::Allow(kind) => drop(self.allowed.borrow_mut().insert(kind)),
             Line::Fault(it) if source == Source::Control && (it.at, it.on) == (None, None) => {
-                return self.faults.strike(it).await.map(Some)
+                return self.faults.strike(it).await.map(Some);
             }
             Line::Fault(it) => self.faults.schedule(it, source)?,
             // The run itself takes care of the last three.

@@ -32,7 +32,9 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
         ErrorCode::InvalidTopic if !has_message => {
             "; a name has 1 to 249 ASCII letters, digits, '.', '_' or '-'"
         }
-        ErrorCode::InvalidReplicationFactor => "; choose another factor, as in `seedlog topic create TOPIC -r 1`",
+        ErrorCode::InvalidReplicationFactor => {
+            "; choose another factor, as in `seedlog topic create TOPIC -r 1`"
+        }
         ErrorCode::MessageTooLarge => {
             "; raise the limit with `seedlog topic alter TOPIC --config max.message.bytes=N`"
         }
@@ -63,8 +65,12 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
         ErrorCode::SaslAuthenticationFailed => {
             "; check the user name, the password and sasl.mechanism in the file of --command-config"
         }
-        ErrorCode::UnsupportedSaslMechanism => "; change sasl.mechanism in the file of --command-config",
-        ErrorCode::IllegalSaslState => "; check the port, and security.protocol in the file of --command-config",
+        ErrorCode::UnsupportedSaslMechanism => {
+            "; change sasl.mechanism in the file of --command-config"
+        }
+        ErrorCode::IllegalSaslState => {
+            "; check the port, and security.protocol in the file of --command-config"
+        }
         _ => "",
     }
 }
@@ -72,10 +78,16 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
 fn for_connection(error: &ConnectionError) -> &'static str {
     match error {
         ConnectionError::Resolve(_) => "; give another address with -b HOST:PORT",
-        ConnectionError::ClosedWithoutLogin => "; if the listener requires a login, give --command-config FILE",
-        ConnectionError::ExpectsTls => "; give --command-config FILE with security.protocol=SSL or SASL_SSL",
+        ConnectionError::ClosedWithoutLogin => {
+            "; if the listener requires a login, give --command-config FILE"
+        }
+        ConnectionError::ExpectsTls => {
+            "; give --command-config FILE with security.protocol=SSL or SASL_SSL"
+        }
         _ if error.is_about_certificate() => "; ssl.truststore.location names the trusted file",
-        ConnectionError::Tls(_) => "; check the port, and security.protocol and the ssl.* keys in the file of --command-config",
+        ConnectionError::Tls(_) => {
+            "; check the port, and security.protocol and the ssl.* keys in the file of --command-config"
+        }
         ConnectionError::Socket(it) if it.kind() == io::ErrorKind::ConnectionRefused => {
             "; start a broker with `seedlog dev`, or give another address with -b HOST:PORT"
         }

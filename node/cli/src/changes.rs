@@ -1,7 +1,7 @@
 //! What all commands that change a cluster do before they begin.
 
-use clap::parser::ValueSource;
 use clap::ArgMatches;
+use clap::parser::ValueSource;
 use seedlog_base::logging::writer::report_error;
 
 use crate::arguments::Arguments;
@@ -17,7 +17,10 @@ fn is_change(matches: &ArgMatches) -> bool {
         last == Some(ValueSource::CommandLine)
     };
     match names[..] {
-        [.., "ls" | "describe" | "get" | "status" | "health" | "members"]
+        [
+            ..,
+            "ls" | "describe" | "get" | "status" | "health" | "members",
+        ]
         | ["bench", "consume"]
         | ["schema", "check" | "export"] => false,
         ["schema", "config"] => ["compatibility", "mode", "reset"].into_iter().any(is_given),

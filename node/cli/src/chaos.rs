@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use rustix::fs::{fstat, FileType};
+use rustix::fs::{FileType, fstat};
 use rustix::io::ioctl_fionread;
 use seedlog_base::config::settings::BrokerSettings;
 use seedlog_base::logging::escape;
@@ -18,10 +18,9 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_chaos::error::ChaosError;
 use seedlog_chaos::options::Options;
 use seedlog_chaos::runner::Runner;
-use seedlog_chaos::story::{time, Story};
+use seedlog_chaos::story::{Story, time};
 
-pub const EXIT_CODES: &str =
-    "Exit codes: 0 passed, 1 the command failed or a finding is an error, 2 usage error or no \
+pub const EXIT_CODES: &str = "Exit codes: 0 passed, 1 the command failed or a finding is an error, 2 usage error or no \
                               verdict, 3 a broker died unasked, 130 interrupted.";
 
 /// The most failed seeds that the last line names.
@@ -136,11 +135,15 @@ fn variable(text: &str) -> Result<String, &'static str> {
 fn query(text: &str) -> Result<(String, String), &'static str> {
     match text.split_once('=') {
         Some((name, command))
-            if !name.is_empty() && !name.contains(char::is_whitespace) && !command.trim().is_empty() =>
+            if !name.is_empty()
+                && !name.contains(char::is_whitespace)
+                && !command.trim().is_empty() =>
         {
             Ok((name.into(), command.into()))
         }
-        _ => Err("expected a name, `=` and a command, such as 'rows=sqlite3 shop.db \"select id from invoices\"'"),
+        _ => Err(
+            "expected a name, `=` and a command, such as 'rows=sqlite3 shop.db \"select id from invoices\"'",
+        ),
     }
 }
 

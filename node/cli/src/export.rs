@@ -12,7 +12,7 @@ use seedlog_base::config::suggest::closest;
 use seedlog_base::logging::escape;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::records::DECOMPRESSED_BYTES_MAX;
-use seedlog_core::batch::{BatchHeader, ATTRIBUTE_CONTROL, HEADER_LEN};
+use seedlog_core::batch::{ATTRIBUTE_CONTROL, BatchHeader, HEADER_LEN};
 use seedlog_core::codec::Malformed;
 use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use seedlog_core::work::plain;

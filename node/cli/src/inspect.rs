@@ -45,9 +45,7 @@ pub fn run(command: &Inspect) -> Result<(), CommandError> {
              a start would do",
             path.display()
         ))),
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-            Err(CommandError::output(error))
-        }
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(CommandError::output(error)),
         Err(error) => Err(unreadable(path, error)),
     }
 }

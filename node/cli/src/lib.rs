@@ -53,18 +53,17 @@ use consume::Consume;
 use error::CommandError;
 use group::Group;
 use inspect::Inspect;
-use output::{print_line, Output, OutputFlags};
+use output::{Output, OutputFlags, print_line};
 use produce::Produce;
-use serve::dev::{dev, Dev};
-use serve::flags::{broker_help, BrokerFlags};
+use serve::dev::{Dev, dev};
+use serve::flags::{BrokerFlags, broker_help};
 use serve::format::Format;
 use serve::process::{run_broker, serve};
 use serve::start::ClusterFlags;
 use target::Target;
 use topic::Topic;
 
-const EXIT_CODES: &str =
-    "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no broker reachable, 130 \
+const EXIT_CODES: &str = "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no broker reachable, 130 \
      interrupted.";
 
 /// A durable log that speaks the Kafka protocol.
@@ -246,7 +245,7 @@ fn run_command() -> ExitCode {
             command: ConfigFile::Default,
         } => print_line(&arguments::documented(Cli::command())),
         Command::Dev(options) => {
-            return serve(options.flags.log(), &arguments, || dev(options, &arguments))
+            return serve(options.flags.log(), &arguments, || dev(options, &arguments));
         }
         Command::Start {
             cluster_flags,
@@ -258,7 +257,7 @@ fn run_command() -> ExitCode {
                     cluster_flags.take(flags.options(&arguments, true)?, is_default_dir)?,
                     about_id,
                 )
-            })
+            });
         }
         Command::Chaos(flags) => return chaos::run(&flags),
         Command::Bench { command } => bench::run(&command),

@@ -11,10 +11,10 @@ use serde_json::json;
 use crate::arguments::error::ArgumentError;
 use crate::arguments::profiles::{self, Profiles, SERVERS};
 use crate::arguments::{environment, jaas, overriding_default_profile};
-use crate::command_config::{self, registry, Properties};
+use crate::command_config::{self, Properties, registry};
 use crate::error::CommandError;
-use crate::output::{or_dash, print_json, print_rows, Output};
-use crate::target::{addresses, DEFAULT_ADDRESS};
+use crate::output::{Output, or_dash, print_json, print_rows};
+use crate::target::{DEFAULT_ADDRESS, addresses};
 use crate::user::password;
 
 #[derive(Debug, Subcommand)]
@@ -89,7 +89,9 @@ pub fn run(command: &Profile, output: Output) -> Result<(), CommandError> {
             let name = &options.name;
             profiles.write(name, &options.keys()?)?;
             let path = profiles.path(name).display().to_string();
-            let text = format!("saved {name} in {path}; give --profile {name}, or run `seedlog profile use {name}`");
+            let text = format!(
+                "saved {name} in {path}; give --profile {name}, or run `seedlog profile use {name}`"
+            );
             output.print_line(&text, json!({"saved": name, "path": path}))
         }
         Profile::Ls => list(&profiles, output),

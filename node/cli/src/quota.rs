@@ -8,14 +8,14 @@ use seedlog_client::access::names::check_quotas;
 use seedlog_client::access::{alter_quotas, entity_json, quota_number, quotas};
 use seedlog_client::routing::Client;
 use seedlog_core::api::{
-    quota_bits, QuotaChange, QuotaChanges, QuotaEntity, QuotaEntry, ENTITY_CLIENT_ID, ENTITY_IP,
-    ENTITY_USER,
+    ENTITY_CLIENT_ID, ENTITY_IP, ENTITY_USER, QuotaChange, QuotaChanges, QuotaEntity, QuotaEntry,
+    quota_bits,
 };
 use seedlog_core::image::QuotaKind;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::error::CommandError;
-use crate::output::{print_json, print_rows, Output};
+use crate::output::{Output, print_json, print_rows};
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
@@ -169,7 +169,7 @@ pub fn run(command: &Quota, target: &Target, output: Output) -> Result<(), Comma
             return print_quotas(
                 &quotas(&mut target.connect()?, &entity.parts(), false)?,
                 output,
-            )
+            );
         }
         Quota::Set { entity, rates } => {
             let entity = entity.required()?;

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::Args;
 use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::image::{PartitionState, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use seedlog_core::image::{OFFSETS_TOPIC, PartitionState, TRANSACTIONS_TOPIC};
 use seedlog_core::metadata::after_recovery;
 use seedlog_offline::recovery::{Held, Survivor};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::confirmation::confirm;
 use crate::error::CommandError;
-use crate::output::{ids, json_ids, print_json, print_line, print_table, Output, OutputFlags};
+use crate::output::{Output, OutputFlags, ids, json_ids, print_json, print_line, print_table};
 
 #[derive(Args, Debug)]
 pub struct Recover {
@@ -136,7 +136,12 @@ fn summary(alike: &[&Row]) -> [String; 5] {
         return only.cells();
     }
     let count = |is: fn(&Row) -> bool| alike.iter().filter(|it| is(it)).count();
-    let text = format!("{} partitions, of which {} need `cluster elect --unclean` and {} are damaged here; a pipe lists each", alike.len(), count(|it| it.replicas.len() != 1), count(|it| it.held.is_some_and(|it| it.is_damaged)));
+    let text = format!(
+        "{} partitions, of which {} need `cluster elect --unclean` and {} are damaged here; a pipe lists each",
+        alike.len(),
+        count(|it| it.replicas.len() != 1),
+        count(|it| it.held.is_some_and(|it| it.is_damaged))
+    );
     [
         format!("{}/*", alike[0].topic),
         alike[0].loss.name().into(),
@@ -170,7 +175,7 @@ fn report(survivor: &Survivor, output: Output) -> Result<(), CommandError> {
                 "other_survivors": json_ids(&others),
                 "metadata": {"epoch": epoch, "end": end},
                 "partitions": Value::from_iter(rows.iter().map(Row::json)),
-            }))
+            }));
         }
         Output::Terminal if rows.is_empty() => {}
         Output::Terminal => {

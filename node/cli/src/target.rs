@@ -4,7 +4,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::problems;
-use seedlog_client::connection::{with_port, BrokerConnection, LIVENESS_TIMEOUT};
+use seedlog_client::connection::{BrokerConnection, LIVENESS_TIMEOUT, with_port};
 use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_client::security::Security;
@@ -53,8 +53,10 @@ pub fn check_address(matches: &ArgMatches) -> Result<(), CommandError> {
         [DEFAULT_ADDRESS, "localhost:9092"].contains(&&address[..])
     };
     if is_default && servers.is_some_and(|it| !it.split(',').any(is_local)) {
-        return Err(CommandError::Flags("bootstrap.servers in the file of --command-config is not the default address 127.0.0.1:9092; choose the \
-             cluster with -b HOST:PORT"));
+        return Err(CommandError::Flags(
+            "bootstrap.servers in the file of --command-config is not the default address 127.0.0.1:9092; choose the \
+             cluster with -b HOST:PORT",
+        ));
     }
     Ok(())
 }

@@ -9,8 +9,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 pub use seedlog_net::consumer::TopicPartition;
 
-use crate::error::{check_code, ClientError, ClientErrorKind};
-use crate::routing::{join_host_port, Client};
+use crate::error::{ClientError, ClientErrorKind, check_code};
+use crate::routing::{Client, join_host_port};
 use crate::topics::topic_ref;
 
 /// A broker's address, as `--bootstrap` takes it.

@@ -147,7 +147,7 @@ impl BrokerConnection {
         loop {
             let error = match act(self) {
                 Ok(0) if !self.has_responded && self.security.login.is_none() => {
-                    return Err(self.lost(ConnectionError::ClosedWithoutLogin))
+                    return Err(self.lost(ConnectionError::ClosedWithoutLogin));
                 }
                 Ok(0) => return Err(self.lost(ConnectionError::Closed)),
                 Ok(size) => return Ok(size),
@@ -200,13 +200,13 @@ impl BrokerConnection {
         match offer.error {
             ErrorCode::None => {}
             code if offer.mechanisms.is_empty() || code == ErrorCode::IllegalSaslState => {
-                return Err(fail(code, "the listener takes no SASL login"))
+                return Err(fail(code, "the listener takes no SASL login"));
             }
             code => {
                 return Err(fail(
                     code,
                     &format!("the listener offers only {}", offer.mechanisms.join(", ")),
-                ))
+                ));
             }
         }
         let mut nonce = [0; 24];
@@ -287,7 +287,7 @@ impl BrokerConnection {
             .and_then(|()| self.stream.flush())
         {
             Err(e) if self.stream.is_handshaking() && !is_timeout(&e) => {
-                return Err(ConnectionError::Tls(e))
+                return Err(ConnectionError::Tls(e));
             }
             written => written.map_err(none)?,
         }

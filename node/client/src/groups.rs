@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded;
-use seedlog_net::consumer::{self, all_offsets_request, Offsets, TopicPartition};
+use seedlog_net::consumer::{self, Offsets, TopicPartition, all_offsets_request};
 
-use crate::error::{check_code, with_retries, ClientError};
+use crate::error::{ClientError, check_code, with_retries};
 use crate::routing::Client;
-use crate::topics::{check_topic_id, describe_topic, offsets, LATEST};
+use crate::topics::{LATEST, check_topic_id, describe_topic, offsets};
 use crate::{queues, response};
 
 /// From this many records on, the log and `cluster health` mention the lag of a group.

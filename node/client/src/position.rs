@@ -9,10 +9,9 @@ use seedlog_core::api::TopicMetadata;
 
 use crate::error::{ClientError, ClientErrorKind, TimeAsOffset};
 use crate::routing::Client;
-use crate::topics::{offsets, Isolation, EARLIEST, LATEST};
+use crate::topics::{EARLIEST, Isolation, LATEST, offsets};
 
-const EXPECTED: &str =
-    "expected start, end, an offset, -N for the last N, an age (10m, 2h, 3days) or a time in UTC \
+const EXPECTED: &str = "expected start, end, an offset, -N for the last N, an age (10m, 2h, 3days) or a time in UTC \
                         (2026-12-19T18:00:00Z)";
 /// The years 2001 to 2099, in seconds since 1970.
 const PLAUSIBLE_SECONDS: Range<u64> = 1_000_000_000..4_102_444_800;

@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_net::proxy::{Action, Producer};
 
 use crate::clock;
-use crate::error::{check_code, ClientError, Retries};
+use crate::error::{ClientError, Retries, check_code};
 use crate::records::{base_offset, produce_timeout_ms};
 use crate::routing::Client;
 

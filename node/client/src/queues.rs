@@ -7,9 +7,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::message;
 pub use seedlog_net::consumer::queues_request;
 use seedlog_net::consumer::{Offsets, TopicPartition};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::error::{check_code, check_response, with_retries, ClientError};
+use crate::error::{ClientError, check_code, check_response, with_retries};
 use crate::response;
 use crate::routing::Client;
 

@@ -7,8 +7,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
 use crate::call;
-use crate::cluster::{TopicPartition, CHUNK_SIZE, TIMEOUT_MS};
-use crate::error::{check_code, ClientError};
+use crate::cluster::{CHUNK_SIZE, TIMEOUT_MS, TopicPartition};
+use crate::error::{ClientError, check_code};
 use crate::routing::Client;
 
 /// The target replicas of each partition. `None` cancels its reassignment.

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::work::plain;
-use seedlog_net::consumer::{self, topic_fetch, ReadLimits};
+use seedlog_net::consumer::{self, ReadLimits, topic_fetch};
 use seedlog_net::proxy::{self, Session};
 
-use crate::error::{check_code, with_retries, ClientError};
+use crate::error::{ClientError, check_code, with_retries};
 use crate::response;
 use crate::routing::Client;
 use crate::topics::Isolation;

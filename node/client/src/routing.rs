@@ -11,8 +11,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::metadata_request;
 
-use crate::connection::{with_port, BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT};
-use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use crate::connection::{BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT, with_port};
+use crate::error::{ClientError, ClientErrorKind, check_code, with_retries};
 use crate::outage;
 use crate::security::Security;
 

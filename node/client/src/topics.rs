@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_net::consumer::{list_offsets_request, metadata_request, TopicPartition};
-pub use seedlog_net::consumer::{topic_ref, Isolation, EARLIEST, LATEST};
+pub use seedlog_net::consumer::{EARLIEST, Isolation, LATEST, topic_ref};
+use seedlog_net::consumer::{TopicPartition, list_offsets_request, metadata_request};
 
-use crate::error::{check_code, check_response, with_retries, ClientError, ClientErrorKind};
+use crate::error::{ClientError, ClientErrorKind, check_code, check_response, with_retries};
 use crate::routing::Client;
 use crate::{call, response};
 

@@ -6,7 +6,7 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_net::proxy::Session;
 
 use crate::cluster::TopicPartition;
-use crate::error::{check_code, check_response, with_retries, ClientError};
+use crate::error::{ClientError, check_code, check_response, with_retries};
 use crate::records::init_producer;
 use crate::routing::Client;
 use crate::topics::{metadata, topic_ref};

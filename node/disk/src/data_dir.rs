@@ -9,13 +9,13 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{flock, FlockOperation};
+use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use seedlog_base::logging::writer::log;
 use seedlog_base::random::{self, RandomError};
 use seedlog_core::format::frame::METADATA_DIR;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_core::shard::{shards_to_run, LOCAL_STORE};
+use seedlog_core::shard::{LOCAL_STORE, shards_to_run};
 use tracing::Level;
 
 use crate::last_run::{self, RunState};
@@ -270,7 +270,7 @@ impl DataDir {
                     return Err(error_at(
                         &self.path.join("journal"),
                         Problem::JournalsLost { evidence: name },
-                    ))
+                    ));
                 }
             }
         }

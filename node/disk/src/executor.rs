@@ -19,14 +19,14 @@
 use std::cell::{Cell, OnceCell};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{channel, Sender};
+use std::sync::mpsc::{Sender, channel};
 use std::thread;
 
 use seedlog_core::disk::{DiskOp, DiskRequest};
 
 use crate::completions::Completions;
 use crate::planted::planted;
-use crate::worker::{is_segment, path_of, Device, Job, Worker};
+use crate::worker::{Device, Job, Worker, is_segment, path_of};
 
 /// The number of background threads. They keep segment files open.
 pub const BACKGROUND: usize = 2;

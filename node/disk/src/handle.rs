@@ -16,11 +16,11 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
-use rustix::fs::{fcntl_setfl, OFlags};
+use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::Errno;
 use seedlog_base::os;
 
-use crate::huge_pages::{HugePages, ALIGNED, HUGE_PAGE};
+use crate::huge_pages::{ALIGNED, HUGE_PAGE, HugePages};
 use crate::pacing::{Pacer, WriteBack};
 use crate::planted::planted;
 
@@ -268,11 +268,11 @@ fn write_via_buffer(
 }
 
 #[cfg(test)]
-pub use tests::{cache_can_be_seen, Segment, MIB};
+pub use tests::{MIB, Segment, cache_can_be_seen};
 
 #[cfg(test)]
 mod tests {
-    use rustix::fs::{fadvise, Advice};
+    use rustix::fs::{Advice, fadvise};
 
     use super::*;
 

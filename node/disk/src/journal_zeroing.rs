@@ -43,7 +43,11 @@ impl UnwrittenRange {
     }
 
     /// Returns the pages of zeroes to write after this block, which must consist of whole pages.
-    pub fn zeroes_after(&mut self, file: &str, block: Range<u64>) -> impl Iterator<Item = Bytes> + use<> {
+    pub fn zeroes_after(
+        &mut self,
+        file: &str,
+        block: Range<u64>,
+    ) -> impl Iterator<Item = Bytes> + use<> {
         let is_wanted = *self.file == *file
             && block.end > self.range.start.max(FROM)
             && block.end - block.start <= BLOCK_BYTES_MAX;

@@ -109,7 +109,7 @@ fn drop_cached(path: &Path, range: Range<u64>) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::handle::{cache_can_be_seen, Segment, MIB};
+    use crate::handle::{MIB, Segment, cache_can_be_seen};
 
     /// Reads and verifies a range. Returns whether that has reached the device.
     fn loads(reader: &Reader, segment: &Segment, range: Range<u64>) -> bool {
@@ -167,13 +167,15 @@ mod tests {
         segment.forget();
         let reader = Reader::within(SHARE * MIB);
         let path = segment.path.with_extension("gone");
-        assert!(reader
-            .record(CachedRange {
-                path,
-                range: 0..MIB,
-                bytes: MIB
-            })
-            .is_empty());
+        assert!(
+            reader
+                .record(CachedRange {
+                    path,
+                    range: 0..MIB,
+                    bytes: MIB
+                })
+                .is_empty()
+        );
         assert_eq!(
             loads(&reader, &segment, 0..MIB),
             cache_can_be_seen("gone-seen")

@@ -5,7 +5,7 @@
 use seedlog_schema::job::{Runner, Style};
 use seedlog_schema::schema::{Schema, SchemaType};
 use seedlog_schema::state::{Record, State};
-use seedlog_schema::wire::{frame, unframe, SchemaId, HEADERS};
+use seedlog_schema::wire::{HEADERS, SchemaId, frame, unframe};
 use seedlog_schema::worker::Worker;
 
 pub fn run(input: &[u8]) {

@@ -1,7 +1,7 @@
 //! Fuzzes the subjects of certificates, and the rules that map them to users.
 
 use crate::security::certificate::{is_version_1, parse};
-use crate::security::der::{encoded, SEQUENCE};
+use crate::security::der::{SEQUENCE, encoded};
 use crate::security::principal_rules::PrincipalRules;
 use crate::security::subject::{has_common_name, subject};
 

@@ -1,9 +1,9 @@
 //! Fuzzes JSON Web Tokens, their claims and the issuer's key set.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::security::jwk::{usable_keys, ALGORITHMS};
-use crate::security::jwt::{accepted, verified, TokenRules};
+use crate::security::jwk::{ALGORITHMS, usable_keys};
+use crate::security::jwt::{TokenRules, accepted, verified};
 
 /// Keys for RS256, PS256 and ES256. Their private halves signed the corpus's tokens, and were not kept.
 const KEYS: &[u8] = include_bytes!("keys.json");
@@ -56,9 +56,10 @@ fn key_set(input: &[u8]) {
     let token = lines.next().unwrap_or_default();
     assert!(verified(&keys, token).is_err() || !keys.is_empty());
     for key in &keys {
-        assert!(key
-            .algorithms()
-            .iter()
-            .all(|it| ALGORITHMS.contains(it) && !key.verifies(it, token, &[])));
+        assert!(
+            key.algorithms()
+                .iter()
+                .all(|it| ALGORITHMS.contains(it) && !key.verifies(it, token, &[]))
+        );
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use seedlog_core::contract::peer::ProxiedResponse;
-use tokio::sync::oneshot::{channel, Sender};
+use tokio::sync::oneshot::{Sender, channel};
 
 type Senders = BTreeMap<u64, Sender<Vec<Bytes>>>;
 

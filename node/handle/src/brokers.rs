@@ -3,8 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use seedlog_core::api::{FetchResponse, Request, Response, ShareFetchResponse, TopicMetadata};
@@ -16,10 +16,10 @@ use seedlog_core::principal::{Identity, Principal};
 use seedlog_net::client::Connection;
 use seedlog_net::consumer::metadata_request;
 use tokio::sync::Mutex;
-use tokio::time::{sleep, timeout, Instant};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::event::Event;
 use crate::Handle;
+use crate::event::Event;
 
 /// The client id of all requests but those of the HTTP API's admin routes. Quotas can name it.
 pub const CLIENT_ID: &str = "seedlog-http";

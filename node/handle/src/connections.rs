@@ -6,9 +6,9 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use seedlog_core::api::{DescribedConfig, Request, Response, RESOURCE_BROKER};
+use seedlog_core::api::{DescribedConfig, RESOURCE_BROKER, Request, Response};
 use seedlog_core::error_code::ErrorCode;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::admission::Admission;
 use crate::permit::ConnectionCounts;

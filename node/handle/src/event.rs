@@ -13,7 +13,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::{AuthorizerMode, DeadLetterConfig};
 use seedlog_core::principal::{Identity, Principal};
 use seedlog_core::sasl::Mechanism;
-use tokio::sync::{oneshot, OwnedSemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::metrics::options::SeriesLimits;
 use crate::metrics::report::ShardReport;

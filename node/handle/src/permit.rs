@@ -1,10 +1,10 @@
 //! Counts client connections by listener, for `max.connections` and each listener's own limit.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use tokio::sync::futures::Notified;
 use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
 
 use crate::admission::Admitted;
 

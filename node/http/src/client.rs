@@ -13,11 +13,11 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::QuotaKind;
 use seedlog_core::principal::Identity;
 use seedlog_net::consumer::{
-    list_offsets_request, metadata_request, Isolation, TopicPartition, LATEST,
+    Isolation, LATEST, TopicPartition, list_offsets_request, metadata_request,
 };
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
-use super::error::{check, ApiError};
+use super::error::{ApiError, check};
 use seedlog_handle::brokers::{Brokers, CLIENT_ID};
 
 /// How long a temporary error is retried.

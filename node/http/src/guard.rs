@@ -2,18 +2,17 @@
 
 use std::net::IpAddr;
 
+use hyper::Method;
 use hyper::header::*;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
-use hyper::Method;
-use seedlog_base::config::http::{is_origin, HttpOptions};
+use seedlog_base::config::http::{HttpOptions, is_origin};
 use seedlog_base::config::listeners::Listener;
 
 use super::error::ApiError;
 use super::http_request::{header, is_browser};
 
-const ALLOWED_HEADERS: &str =
-    "Accept, Authorization, Content-Encoding, Content-Type, Idempotency-Key, Last-Event-ID, Seedlog-Producer, Seedlog-Sequence";
+const ALLOWED_HEADERS: &str = "Accept, Authorization, Content-Encoding, Content-Type, Idempotency-Key, Last-Event-ID, Seedlog-Producer, Seedlog-Sequence";
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 

@@ -9,17 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hyper::StatusCode;
 use hyper::body::Incoming;
 use hyper::header::{
-    AsHeaderName, HeaderMap, ACCEPT, CONTENT_ENCODING, CONTENT_TYPE, ORIGIN, USER_AGENT,
+    ACCEPT, AsHeaderName, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, ORIGIN, USER_AGENT,
 };
 use hyper::http::request::Parts;
-use hyper::StatusCode;
 use seedlog_base::config::suggest::closest;
 use seedlog_net::consumer::Isolation;
 use serde::de::DeserializeOwned;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{sleep_until, timeout, Instant};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::client::Client;
 use super::error::ApiError;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
 use seedlog_core::contract::Origin;
@@ -15,8 +15,8 @@ use seedlog_core::sasl::{ClientLogin, Mechanism, SaslClient};
 use seedlog_core::secret::Secret;
 use seedlog_handle::event::{Event, HttpLogin};
 use sha2::Sha256;
-use tokio::sync::{oneshot, OnceCell};
-use tokio::time::{sleep_until, Instant};
+use tokio::sync::{OnceCell, oneshot};
+use tokio::time::{Instant, sleep_until};
 
 use super::error::ApiError;
 use super::login_tokens::{TokenId, Tokens};
@@ -88,7 +88,7 @@ fn sasl_message(
             return Err(unauthenticated(&format!(
                 "this listener needs Authorization: {}",
                 schemes(offered).join(" or ")
-            )))
+            )));
         }
     };
     let login = ClientLogin {

@@ -3,23 +3,23 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
 use clap::ValueEnum;
 use hyper::body::Incoming;
-use hyper::header::{HeaderValue, CONTENT_TYPE};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use seedlog_base::logging::escape;
 use seedlog_base::logging::writer::log;
+use seedlog_handle::Handle;
 use seedlog_handle::metrics::options::{Detail, SeriesLimits};
 use seedlog_handle::metrics::scrape::scrape;
-use seedlog_handle::Handle;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore};
 use tracing::Level;

@@ -1,6 +1,6 @@
 //! Refuses a Unix time that a reader has given in place of an offset.
 
-use seedlog_client::position::{as_time, Position};
+use seedlog_client::position::{Position, as_time};
 use seedlog_net::consumer::{Isolation, LATEST};
 
 use super::client::Client;

@@ -172,13 +172,18 @@ impl<'a> Route<'a> {
             ["producers"] => Route::Producers,
             ["v3", "clusters"] => Route::Clusters(None),
             ["v3", "clusters", id] => Route::Clusters(Some(id)),
-            ["v3", "clusters", cluster, "topics", topic, last @ ("records" | "records:batch")] => {
-                Route::RecordsV3 {
-                    cluster,
-                    topic,
-                    is_batch: last != "records",
-                }
-            }
+            [
+                "v3",
+                "clusters",
+                cluster,
+                "topics",
+                topic,
+                last @ ("records" | "records:batch"),
+            ] => Route::RecordsV3 {
+                cluster,
+                topic,
+                is_batch: last != "records",
+            },
             ["v3", "clusters", cluster, ref rest @ ..] => {
                 let resource = Admin::parse(rest)?;
                 Route::Admin { cluster, resource }

@@ -15,16 +15,16 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::QuotaKind;
-use seedlog_net::consumer::{self, topic_ref, Isolation, Offsets, TopicPartition};
+use seedlog_net::consumer::{self, Isolation, Offsets, TopicPartition, topic_ref};
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
-use tokio::time::{sleep, sleep_until, Instant};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::client::{Client, BACKOFF};
-use super::error::{check, ApiError};
+use super::client::{BACKOFF, Client};
+use super::error::{ApiError, check};
 use super::http_request::Limits;
 use super::page::Page;
-use super::registry::{read_decoded, Decoding, RecordDecoder};
+use super::registry::{Decoding, RecordDecoder, read_decoded};
 use super::workers;
 
 /// A reader reads again this long after a change of the metadata. By then the leaders usually have it too.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use seedlog_client::position::as_time;
-use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
+use seedlog_net::consumer::{EARLIEST, LATEST, Offsets, TopicPartition};
 use tokio::time::Instant;
 
 use super::error::ApiError;

@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use hyper::body::{Frame, SizeHint};
-use hyper::header::{HeaderValue, CONTENT_TYPE, RETRY_AFTER};
 use hyper::StatusCode;
-use tokio::sync::mpsc::{channel, Receiver, Sender};
+use hyper::body::{Frame, SizeHint};
+use hyper::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::error::ApiError;
 

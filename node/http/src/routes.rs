@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use hyper::body::Incoming;
 use hyper::header::{
-    HeaderValue, ACCEPT, ALLOW, AUTHORIZATION, CONNECTION, CONTENT_TYPE, WWW_AUTHENTICATE,
+    ACCEPT, ALLOW, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE,
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
@@ -17,15 +17,15 @@ use seedlog_base::config::http::HttpOptions;
 use seedlog_base::config::listeners::Listener;
 use seedlog_core::contract::Origin;
 use seedlog_core::principal::Identity;
-use seedlog_handle::permit::ConnectionPermit;
 use seedlog_handle::Handle;
+use seedlog_handle::permit::ConnectionPermit;
 
 use super::client::Client;
 use super::console::{self, Console};
 use super::consumers::Consumers;
 use super::error::ApiError;
 use super::format::MEDIA_TYPES;
-use super::http_request::{header, HttpRequest, Limits, V2};
+use super::http_request::{HttpRequest, Limits, V2, header};
 use super::login::{self, LoginSession, Logins};
 use super::memory::Charge;
 use super::path::{PartitionPath, Route};

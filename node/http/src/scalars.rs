@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use seedlog_client::position::rfc3339_as_ms;
-use serde::de::{Deserializer, Error};
 use serde::Deserialize;
+use serde::de::{Deserializer, Error};
 use serde_json::value::RawValue;
 
 /// The last millisecond of the year 9999. A later number is more likely in ms than in seconds.

@@ -18,18 +18,18 @@ use seedlog_base::random;
 use seedlog_base::stream::Stream;
 use seedlog_core::contract::Origin;
 use seedlog_core::principal::Identity;
-use seedlog_handle::event::{Accepted, Event};
 use seedlog_handle::Handle;
+use seedlog_handle::event::{Accepted, Event};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
 use tokio::sync::Semaphore;
-use tokio::task::{spawn_local, LocalSet};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
 
 use super::error::ApiError;
 use super::routes::{Peer, Router};
-use super::socket::{Busy, Phase, Socket, HEAD_TIMEOUT};
+use super::socket::{Busy, HEAD_TIMEOUT, Phase, Socket};
 use super::{reply, workers};
 
 /// The descriptors of the thread's runtime. Its connections count under `max.connections`.

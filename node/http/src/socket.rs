@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{ready, Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use seedlog_base::stream::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 /// The time for a request's head, from its first byte.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::StatusCode;
+use hyper::header::{HeaderValue, RETRY_AFTER};
 use seedlog_client::filter::Filter;
 use seedlog_core::ids::Uuid;
 use seedlog_core::image::QuotaKind;
-use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
+use seedlog_net::consumer::{EARLIEST, LATEST, Offsets, TopicPartition};
 use serde_json::json;
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use super::client::Client;
 use super::error::ApiError;

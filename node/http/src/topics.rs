@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::response;
-use seedlog_client::topics::{configs_request, EARLIEST, LATEST};
+use seedlog_client::topics::{EARLIEST, LATEST, configs_request};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::metadata_request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::error::{check, ApiError};
+use super::error::{ApiError, check};
 use super::http_request::HttpRequest;
 use super::reply::Reply;
 

@@ -1,8 +1,8 @@
 //! Drives the shards of three brokers. The network loses nothing, and the disks store nothing.
 
 use bytes::Bytes;
-use rand_chacha::rand_core::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use seedlog_core::config::{Config, Settings};
 use seedlog_core::contract::{Effects, Input};
 use seedlog_core::disk::{DiskDone, DiskError, DiskRequest};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch, parse_header};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::client::Connection;
-use seedlog_net::consumer::{topic_ref, TopicPartition};
+use seedlog_net::consumer::{TopicPartition, topic_ref};
 
-use crate::cluster::{Cluster, BROKERS};
+use crate::cluster::{BROKERS, Cluster};
 
 /// Each has a connection to every broker, and reads its share of the partitions.
 const CONSUMERS: usize = 4;

@@ -11,7 +11,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let numbers = Vec::from_iter(std::env::args().skip(1).map(|it| it.parse::<u16>()));
-    let [Ok(topics @ 1..), Ok(partitions @ 3..), Ok(producers @ 1..), Ok(batches)] = numbers[..]
+    let [
+        Ok(topics @ 1..),
+        Ok(partitions @ 3..),
+        Ok(producers @ 1..),
+        Ok(batches),
+    ] = numbers[..]
     else {
         eprintln!("usage: seedlog-instructions TOPICS PARTITIONS_OF_EACH PRODUCERS BATCHES");
         std::process::exit(2);

@@ -15,7 +15,7 @@ use seedlog_disk::data_dir::{DataDir, Format};
 use seedlog_format2::reader;
 
 use crate::check::offline_broker::OfflineBroker;
-use crate::check::{metadata, old_format, replicas, CheckError, Fault, Refusal};
+use crate::check::{CheckError, Fault, Refusal, metadata, old_format, replicas};
 use crate::outcomes::{Outcome, Outcomes};
 
 /// A topic, and those of its partitions that the directory holds.

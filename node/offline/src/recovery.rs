@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::Image;
-use seedlog_core::shard::{RecoveryRefusal, Shard, Takeover, LOCAL_STORE};
+use seedlog_core::shard::{LOCAL_STORE, RecoveryRefusal, Shard, Takeover};
 use seedlog_disk::data_dir::{DataDir, Format};
 
 use super::check::offline_broker::OfflineBroker;
-use super::check::{metadata, CheckError, Fault};
+use super::check::{CheckError, Fault, metadata};
 
 /// The node cannot become the only voter.
 #[derive(Debug, thiserror::Error)]
@@ -27,7 +27,9 @@ pub enum RecoveryError {
         "{0}: the data directory has an old format, which no cluster has; start the broker on it"
     )]
     OldFormat(PathBuf),
-    #[error("this node's copy of the metadata is {0}: recover another node, or save the records with `seedlog export`")]
+    #[error(
+        "this node's copy of the metadata is {0}: recover another node, or save the records with `seedlog export`"
+    )]
     Metadata(String),
     #[error("--lost {0}: that is this node, one that is kept, or no node of the cluster")]
     NotLost(i32),

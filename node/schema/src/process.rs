@@ -11,8 +11,8 @@ use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, ExitCode, Stdio};
 use std::thread;
 
-use rustix::process::{getrlimit, setrlimit, Resource, Rlimit, Signal};
-use rustix::time::{clock_gettime, ClockId};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::error::{Error, Result};
 use crate::job::{Converted, Job, Runner};

@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use crate::error::{shortened, Error, Result};
-use crate::job::{Converted, Job, Parsed, Runner, Source, Style, JSON_BYTES_MAX};
-use crate::schema::{digest, Digest, SchemaType};
+use crate::error::{Error, Result, shortened};
+use crate::job::{Converted, JSON_BYTES_MAX, Job, Parsed, Runner, Source, Style};
+use crate::schema::{Digest, SchemaType, digest};
 use crate::{avro, json_schema, protobuf};
 
 /// The cache holds so many schemas, and so many bytes of their texts. A parsed one takes many times its text.
@@ -38,7 +38,7 @@ impl Compiled {
     fn parsed(&self, source: &Source, is_new: bool) -> std::result::Result<Parsed, String> {
         let (text, normal) = match self {
             Compiled::Avro(it) if is_new && it.flaw().is_some() => {
-                return Err(it.flaw().unwrap_or_default().into())
+                return Err(it.flaw().unwrap_or_default().into());
             }
             Compiled::Avro(it) => (it.stored_text(source), vec![it.normal_form()]),
             Compiled::Json(it) => (json_schema::stored_text(&source.text), it.normal_form()),

@@ -13,7 +13,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::AuthorizerMode;
-use seedlog_core::sasl::{ScramHash, ITERATIONS};
+use seedlog_core::sasl::{ITERATIONS, ScramHash};
 use seedlog_handle::event::{Event, Query};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
@@ -93,11 +93,31 @@ fn create(user: &BootstrapUser, shards: &[Shard]) -> Result<Line, ServerError> {
         is_enforced &= wait_until_applied(shard)? == AuthorizerMode::Enforce;
     }
     let (level, result, text) = match (has_changed, user.resets) {
-        (true, true) if user.is_generated => (Level::INFO, "reset", "set the superuser's password from its file"),
-        (true, true) => (Level::WARN, "reset", "set the superuser's password; remove --bootstrap-reset, or every start sets it again"),
-        (true, false) => (Level::INFO, "created", "created the first superuser; the cluster enforces ACLs"),
-        (false, _) if !is_enforced => (Level::WARN, "ignored", "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing, and ACLs are not enforced; see `seedlog acl enforce`"),
-        (false, _) => (Level::INFO, "ignored", "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing"),
+        (true, true) if user.is_generated => (
+            Level::INFO,
+            "reset",
+            "set the superuser's password from its file",
+        ),
+        (true, true) => (
+            Level::WARN,
+            "reset",
+            "set the superuser's password; remove --bootstrap-reset, or every start sets it again",
+        ),
+        (true, false) => (
+            Level::INFO,
+            "created",
+            "created the first superuser; the cluster enforces ACLs",
+        ),
+        (false, _) if !is_enforced => (
+            Level::WARN,
+            "ignored",
+            "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing, and ACLs are not enforced; see `seedlog acl enforce`",
+        ),
+        (false, _) => (
+            Level::INFO,
+            "ignored",
+            "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing",
+        ),
     };
     let line = Line::event(level, "bootstrap_user", text).with("result", result);
     Ok(line.with("principal", format!("User:{}", user.name)))

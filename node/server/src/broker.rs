@@ -9,8 +9,8 @@ use std::mem::ManuallyDrop;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -28,13 +28,13 @@ use seedlog_disk::reads::Reader;
 use seedlog_disk::shard_config::shard_config;
 use seedlog_disk::slow_disk::SlowDisk;
 use seedlog_disk::worker::Device;
+use seedlog_handle::Handle;
 use seedlog_handle::event::Event;
 use seedlog_handle::metrics::lag_watch;
 use seedlog_handle::status::Status;
-use seedlog_handle::Handle;
 use seedlog_net::peer::frame_bytes_max;
 use tokio::runtime::Runtime;
-use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 
@@ -44,14 +44,14 @@ use crate::cpu_pool;
 use crate::error::ServerError;
 use crate::exposure;
 use crate::handshakes::Handshakes;
-use crate::journal_startup::{reserve_checkpoints, JournalAdmission};
+use crate::journal_startup::{JournalAdmission, reserve_checkpoints};
 use crate::lifecycle::Run;
 use crate::logins;
 use crate::options::Options;
 use crate::peers::{self, Peers};
 use crate::shard_loop::{self, ShardContext};
 use crate::shutdown::Shutdown;
-use crate::signals::{survive_file_size_limit, Signals};
+use crate::signals::{Signals, survive_file_size_limit};
 use crate::systemd;
 
 /// The memory for one shard's threads, write buffers and journal, apart from its share of the broker's pools.

@@ -10,7 +10,7 @@ use std::thread;
 
 use seedlog_core::contract::Input;
 use seedlog_core::ids::ShardId;
-use seedlog_core::work::{run, Weight, WorkJob, WorkRequest};
+use seedlog_core::work::{Weight, WorkJob, WorkRequest, run};
 use seedlog_handle::event::Event;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -147,7 +147,7 @@ fn threads(
 
 #[cfg(test)]
 mod tests {
-    use seedlog_core::batch::{build_batch, parse_header, BatchSpec, RecordRules};
+    use seedlog_core::batch::{BatchSpec, RecordRules, build_batch, parse_header};
     use seedlog_core::ids::WorkId;
 
     use super::*;

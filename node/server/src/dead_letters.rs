@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
-use seedlog_base::logging::line::{shortened, Line};
+use seedlog_base::logging::line::{Line, shortened};
 use seedlog_base::logging::rate_limit::RateLimited;
 use seedlog_base::random;
 use seedlog_client::clock;
@@ -17,16 +17,16 @@ use seedlog_core::image::DeadLetterConfig;
 use seedlog_core::planted::Knobs;
 use seedlog_core::principal::Identity;
 use seedlog_core::time::Now;
-use seedlog_core::work::{plain, PLAIN_BATCH_MAX};
+use seedlog_core::work::{PLAIN_BATCH_MAX, plain};
+use seedlog_handle::Handle;
 use seedlog_handle::brokers::{Brokers, CLIENT_ID};
 use seedlog_handle::event::{Event, Query};
-use seedlog_handle::Handle;
 use seedlog_net::consumer::{ReadLimits, TopicPartition};
 use seedlog_net::dead_letters::{Action, Warning, Writer};
 use seedlog_net::proxy::TIMEOUT_MS;
 use tokio::sync::oneshot;
 use tokio::task::{JoinSet, LocalSet};
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 use tracing::Level;
 
 /// The least time between two reads of the configs, which go through all groups.
@@ -82,7 +82,9 @@ fn line_of(warning: &Warning) -> Line {
             format!("dead letters of group {group} go to {topic} without their copies: {why}");
         ("dead_letters_without_copy", text)
     } else {
-        let text = format!("cannot move the dead letters of group {group} to {topic} yet, so they stay open: {why}");
+        let text = format!(
+            "cannot move the dead letters of group {group} to {topic} yet, so they stay open: {why}"
+        );
         ("dead_letters_wait", text)
     };
     Line::event(Level::WARN, event, text)

@@ -11,7 +11,7 @@
 //! | A quarter of the rest, up to [`SEGMENTS_MAX`] | Open segments and batch indexes, split evenly between the background threads. The metadata shard has none, and deletion takes their part. The schema registry takes its pipes from here. |
 //! | The remainder | Client sockets |
 
-use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use seedlog_base::os::IS_PORTABLE;
 use seedlog_disk::executor::{BACKGROUND, THROUGH};
 

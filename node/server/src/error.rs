@@ -27,9 +27,7 @@ pub enum ServerError {
         address: SocketAddr,
         source: io::Error,
     },
-    #[error(
-        "cannot serve metrics on {address}: {source}; choose another port with --metrics-port"
-    )]
+    #[error("cannot serve metrics on {address}: {source}; choose another port with --metrics-port")]
     Metrics {
         address: SocketAddr,
         source: io::Error,

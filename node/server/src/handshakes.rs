@@ -23,7 +23,7 @@ use seedlog_handle::event::{Accepted, Event};
 use seedlog_handle::metrics::security::SecurityMetrics;
 use seedlog_handle::permit::ConnectionPermit;
 use tokio::net::TcpStream;
-use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::LocalSet;
 
 use crate::options::Options;

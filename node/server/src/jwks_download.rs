@@ -12,12 +12,12 @@ use hyper::{Method, StatusCode};
 use rustls::ClientConfig;
 use seedlog_base::config::jwks::BYTES_MAX;
 use seedlog_base::config::store::{Store, StoreError};
-use seedlog_base::http_client::{read_body, Failure, Url};
+use seedlog_base::http_client::{Failure, Url, read_body};
 use seedlog_base::logging::line::Line;
-use seedlog_base::security::jwk::{usable_keys, Jwk, ALGORITHMS};
+use seedlog_base::security::jwk::{ALGORITHMS, Jwk, usable_keys};
 use seedlog_base::tls::verifier::Verifier;
-use tokio::sync::{watch, Notify};
-use tokio::time::{sleep, sleep_until, timeout, Instant};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::Level;
 
 /// The time limit for one download, from the DNS lookup to the last byte.

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::mpsc::{channel, Receiver, Sender};
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 use seedlog_core::contract::{Input, LoginCheck, LoginJob, LoginResult};
 use seedlog_core::ids::ShardId;

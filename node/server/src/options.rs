@@ -16,7 +16,7 @@ use seedlog_disk::data_dir::DataDir;
 use seedlog_disk::shard_config::JournalSize;
 use seedlog_handle::metrics::options::SeriesLimits;
 
-use crate::descriptors::{raise_open_files, Descriptors};
+use crate::descriptors::{Descriptors, raise_open_files};
 use crate::error::ServerError;
 use crate::peers::{self, Identity};
 use crate::tokens::Tokens;

@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use seedlog_base::logging::admin::HTTP_ADMIN_CLIENT_ID;
 use seedlog_core::api::{Request, Response, SaslAuthenticateRequest, SaslHandshakeRequest};
 use seedlog_core::config::Config;
 use seedlog_core::contract::peer::{
-    Address, Datagram, PeerMessage, Proxied, ProxiedResponse, PROXY_SINCE,
+    Address, Datagram, PROXY_SINCE, PeerMessage, Proxied, ProxiedResponse,
 };
 use seedlog_core::contract::{Effects, Input, Origin};
 use seedlog_core::ids::{ConnId, NodeId, RequestId};
@@ -21,7 +21,7 @@ use seedlog_core::principal::Principal;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::Now;
 use seedlog_handle::event::HttpLogin;
-use seedlog_handle::{connections, Handle};
+use seedlog_handle::{Handle, connections};
 use seedlog_net::server::Connection;
 use tokio::sync::oneshot;
 

@@ -1,14 +1,14 @@
 //! Passes what happens on one shard to the log, the metrics and the health checks.
 
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use seedlog_base::logging::admin::{self, AdminLog};
 use seedlog_base::logging::audit::AuditLog;
 use seedlog_base::logging::events::{self, FullDisk};
-use seedlog_base::logging::line::{shortened, Line};
+use seedlog_base::logging::line::{Line, shortened};
 use seedlog_base::logging::metadata::MetadataLog;
 use seedlog_base::logging::quorum::{Heartbeats, QuorumLog};
 use seedlog_base::logging::rate_limit::{RateLimited, RateLimitedByText};
@@ -153,7 +153,9 @@ impl Reporter {
                 "the delivery limit"
             };
             let partition = format!("{}/{}", it.topic, it.partition.index);
-            let text = format!("share group {group} has given up {what} of {partition} after {why}, without a dead letter");
+            let text = format!(
+                "share group {group} has given up {what} of {partition} after {why}, without a dead letter"
+            );
             let line = Line::event(Level::WARN, "queue_records_discarded", text)
                 .with("group", group)
                 .with("topic", it.topic)

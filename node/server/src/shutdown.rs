@@ -3,16 +3,16 @@
 //! The HTTP API finishes its work, and a broker with peers hands over its leaderships. It then goes on answering its
 //! clients for a while, because some retry at a partition's former leader and fail if that broker is gone.
 
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use seedlog_core::contract::Input;
-use seedlog_handle::event::Event;
 use seedlog_handle::Handle;
-use tokio::sync::mpsc::UnboundedSender;
+use seedlog_handle::event::Event;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout, Instant};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::options::Options;
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use tokio::signal::unix::{signal, Signal, SignalKind};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// The signals that request a shutdown.
 pub struct Signals {

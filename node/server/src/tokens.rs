@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use seedlog_base::config::jwks::{read_jwks, JwksError};
+use seedlog_base::config::jwks::{JwksError, read_jwks};
 use seedlog_base::logging::line::Line;
 use seedlog_base::security::jwk::Jwk;
 use seedlog_base::security::jwt::{self, TokenRules};

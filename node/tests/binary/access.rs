@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::process::Stdio;
 
 use rustix::pty::{self, OpenptFlags};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::operate::{run, tried};
 use crate::process::*;

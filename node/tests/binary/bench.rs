@@ -15,7 +15,10 @@ fn what_is_counted_as_written_is_there_and_is_counted_as_read() {
         let data = scratch_dir("bench");
         let broker = started(dev(&data).args(["--brokers", brokers]));
         // Ten full batches of 100 records, and one of 5.
-        let written = figures(&broker, "produce t --partitions 3 --total 100500B --record-size 100B --batch-size 11600B --in-flight 2");
+        let written = figures(
+            &broker,
+            "produce t --partitions 3 --total 100500B --record-size 100B --batch-size 11600B --in-flight 2",
+        );
         assert_eq!([&written["records"], &written["ack_count"]], [1_005, 11]);
         let described = client(&broker, &words("topic describe t"));
         let ends = Vec::from_iter(

@@ -13,9 +13,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 use seedlog_core::message;
-use seedlog_net::records::{build, Record};
+use seedlog_net::records::{Record, build};
 use seedlog_test::Cluster;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::process::*;
 
@@ -464,12 +464,14 @@ fn a_broker_that_dies_unasked_ends_the_run() {
         fs::read_to_string(format!("/proc/{id}/comm")).is_ok_and(|it| it == "seedlog\n")
     };
     let ids = processes_with(&data.join("n1").display().to_string());
-    assert!(Command::new("kill")
-        .arg("-KILL")
-        .args(ids.iter().filter(is_broker))
-        .status()
-        .expect("run")
-        .success());
+    assert!(
+        Command::new("kill")
+            .arg("-KILL")
+            .args(ids.iter().filter(is_broker))
+            .status()
+            .expect("run")
+            .success()
+    );
     let _open = supervisor.process.stdin.take();
     crate::cluster::logged(
         &mut supervisor.process,
@@ -565,11 +567,13 @@ fn clients_are_sent_to_the_advertised_host() {
     let request = Request::Metadata(MetadataRequest::default());
     let described = format!("{:?}", call_at(address(&cluster, 0), &request));
     assert_eq!(described.matches("\"127.0.2\"").count(), 3, "{described}");
-    assert!(cluster
-        .report()
-        .expect("read")
-        .to_string()
-        .contains("1 record acknowledged"));
+    assert!(
+        cluster
+            .report()
+            .expect("read")
+            .to_string()
+            .contains("1 record acknowledged")
+    );
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::Stdio;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{io, thread};
 
@@ -13,7 +13,7 @@ use crate::cluster::member;
 use crate::operate::{run, succeeds, tried};
 use crate::ports::serving;
 use crate::process::*;
-use crate::security::{Site, BOOTSTRAP, PASSWORD};
+use crate::security::{BOOTSTRAP, PASSWORD, Site};
 
 /// Writes a client's properties, and returns the flag that names them.
 pub fn config(site: &Site, name: &str, text: &str) -> String {
@@ -47,9 +47,11 @@ fn a_user_gets_what_the_acls_allow_and_advice_for_the_rest() {
     assert_fails(broker, "topic ls", 3, "give --command-config");
     assert_fails(broker, &format!("consume t {al}"), 1, "--topic TOPIC");
     assert_fails(broker, &format!("user ls {al}"), 1, "as a superuser");
-    assert!(tried(broker, &format!("cluster status {al}"))
-        .stdout
-        .is_empty());
+    assert!(
+        tried(broker, &format!("cluster status {al}"))
+            .stdout
+            .is_empty()
+    );
     run(
         broker,
         &format!("acl add --allow al --producer --consumer --topic t --group g {admin}"),

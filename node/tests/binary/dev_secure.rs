@@ -112,8 +112,7 @@ fn a_kafka_config_serves_the_same_certificate_and_login() {
         stop(&mut started(dev(&data).arg("--secure")), "-TERM"),
         Some(0)
     );
-    let text =
-        "log.dirs=kafka\nlisteners=SASL_SSL://127.0.0.1:0\nsasl.enabled.mechanisms=SCRAM-SHA-512\n\
+    let text = "log.dirs=kafka\nlisteners=SASL_SSL://127.0.0.1:0\nsasl.enabled.mechanisms=SCRAM-SHA-512\n\
                 ssl.keystore.type=PEM\nssl.keystore.location=secure/broker.pem";
     fs::write(data.join("server.properties"), text).expect("written");
     let flags = "start --config server.properties --format-if-empty --shards 1 --journal-initial-bytes 128KiB \

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::Output;
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, into_transactional, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch, into_transactional};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check::filled;
 use crate::cluster::{member, produce};
@@ -214,9 +214,11 @@ fn aborted_and_open_transactions_are_left_out_unless_they_are_asked_for() {
     assert!(shown.contains(" first-offset=2 crc=ok"), "{shown}");
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
 
-    assert!(output_of(seedlog().arg("check").arg(&data))
-        .status
-        .success());
+    assert!(
+        output_of(seedlog().arg("check").arg(&data))
+            .status
+            .success()
+    );
     let (records, notes) = exported(&data, "");
     assert_eq!(numbers(&records), [0, 4]);
     for note in [
@@ -260,9 +262,11 @@ fn exported_records_come_back_unchanged_through_produce() {
         }
     }
     let wanted = topics.map(|topic| consumed(&old, topic));
-    assert!(wanted[3]
-        .iter()
-        .all(|it| it["timestamp"].as_i64() > Some(1_700_000_000_000)));
+    assert!(
+        wanted[3]
+            .iter()
+            .all(|it| it["timestamp"].as_i64() > Some(1_700_000_000_000))
+    );
     assert_eq!(wanted[0][2]["key"], json!({"base64": "/wD+"}));
     assert!(refused(&output_of(seedlog().arg("export").arg(&data))).contains("is in use"));
     assert_eq!(stop(&mut old, "-KILL"), None);

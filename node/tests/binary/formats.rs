@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::access::assert_fails;
 use crate::cluster::logged;
 use crate::command_config::{config, login};
-use crate::http::web::{column, Web};
+use crate::http::web::{Web, column};
 use crate::operate::run;
 use crate::process::*;
 use crate::security::Site;

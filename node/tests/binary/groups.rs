@@ -7,7 +7,7 @@ use std::process::{Child, Stdio};
 use seedlog_core::api::*;
 use seedlog_core::group::embedded::{self, PartitionsByName};
 
-use crate::ports::{watched, FETCH, METADATA, OFFSET_COMMIT};
+use crate::ports::{FETCH, METADATA, OFFSET_COMMIT, watched};
 use crate::process::*;
 
 fn run(broker: &Broker, line: &str) -> String {

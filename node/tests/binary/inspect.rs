@@ -84,7 +84,9 @@ fn a_compacted_log_is_read_checked_and_inspected() {
         b"{\"key\": \"c\", \"value\": null}\n",
     );
     let run = |line| client(&broker, &words(line));
-    run("topic alter t --config cleanup.policy=compact --config max.compaction.lag.ms=1 --config delete.retention.ms=0");
+    run(
+        "topic alter t --config cleanup.policy=compact --config max.compaction.lag.ms=1 --config delete.retention.ms=0",
+    );
     until(|| run("consume t --until-end"), |it| it == "2\n3\n");
     assert_eq!(run("consume t --until-end --from 3"), "");
     assert_eq!(run("consume t --until-end --group g"), "2\n3\n");

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use seedlog_core::api::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::cluster::member;
 use crate::process::*;

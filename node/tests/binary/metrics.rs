@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 
 use crate::cluster::{logged, member};
 use crate::mistakes::on_terminal;

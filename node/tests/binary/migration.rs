@@ -15,7 +15,7 @@ use std::fs;
 use std::ops::Range;
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 use seedlog_core::error_code::ErrorCode;
 
 use crate::formats::copy_of;

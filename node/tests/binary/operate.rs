@@ -256,9 +256,11 @@ fn an_unclean_election_reports_the_loss_and_replaces_the_longer_log() {
     suspend(&two.process);
     let both = format!("{},{}", two.address, three.address);
     let began = Instant::now();
-    assert!(output_of(seedlog().args(["topic", "ls", "-b", &both]))
-        .status
-        .success());
+    assert!(
+        output_of(seedlog().args(["topic", "ls", "-b", &both]))
+            .status
+            .success()
+    );
     assert!(
         began.elapsed() < Duration::from_secs(30),
         "it has waited for the broker that stands still"
@@ -275,8 +277,10 @@ fn an_unclean_election_reports_the_loss_and_replaces_the_longer_log() {
     stop(&mut one, "-KILL");
     let two = ready(racked(&data, 7800, 2));
     wait_for_output(&three, "cluster status --why t", "start broker 1");
-    assert!(client_refused(&three, &words("cluster elect t"))
-        .contains("PREFERRED_LEADER_NOT_AVAILABLE"));
+    assert!(
+        client_refused(&three, &words("cluster elect t"))
+            .contains("PREFERRED_LEADER_NOT_AVAILABLE")
+    );
     run(&three, "cluster elect t/0 --unclean");
     // Writes beyond the end of the other replica's log. Otherwise that log would be truncated merely for its length.
     produce(&three, 20..40);

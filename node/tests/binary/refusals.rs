@@ -8,7 +8,7 @@ use snapbox::{assert_data_eq, str};
 use crate::cluster::member;
 use crate::operate::{tried, wait_for_output};
 use crate::process::*;
-use crate::repair::{flip, segments, FLAGS};
+use crate::repair::{FLAGS, flip, segments};
 
 fn refusal(broker: &Broker, line: &str) -> String {
     client_refused(broker, &words(line))

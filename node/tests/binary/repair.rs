@@ -9,8 +9,7 @@ use crate::cluster::{logged, member, scraped};
 use crate::operate::{tried, wait_for_output};
 use crate::process::*;
 
-pub const FLAGS: &str =
-    "--cluster-id test --format-if-empty --metrics-port 0 --shards 1 --journal-max-bytes 512KiB \
+pub const FLAGS: &str = "--cluster-id test --format-if-empty --metrics-port 0 --shards 1 --journal-max-bytes 512KiB \
                      --config log.scrubber.backoff.ms=50";
 
 /// The segments of a broker's only partition, oldest first.

@@ -44,7 +44,9 @@ impl Site {
     /// A broker whose only listener has these options.
     pub fn command(&self, options: &str, more: &str) -> Command {
         let mut command = seedlog();
-        let line = format!("start --shards 2 --journal-initial-bytes 128KiB --listener a://127.0.0.1:0?{options} {more}");
+        let line = format!(
+            "start --shards 2 --journal-initial-bytes 128KiB --listener a://127.0.0.1:0?{options} {more}"
+        );
         command.args(line.split_whitespace()).current_dir(&self.0);
         command
     }

@@ -19,9 +19,11 @@ fn the_lines_that_dev_prints_reach_it_beside_a_profile_and_variables() {
         &format!("profile set prod -b {}", other.address),
         "profile use prod",
     ] {
-        assert!(output_of(seedlog().args(words(line)).env(home.0, &home.1))
-            .status
-            .success());
+        assert!(
+            output_of(seedlog().args(words(line)).env(home.0, &home.1))
+                .status
+                .success()
+        );
     }
     site.write("tls.properties", "security.protocol=SSL");
     let surroundings = [
@@ -64,9 +66,11 @@ fn a_closed_pipe_does_not_end_a_change_halfway() {
     command
         .args(words("topic rm a b c -b"))
         .arg(&broker.address);
-    assert!(ended(command.stdout(writer).spawn().expect("run"))
-        .status
-        .success());
+    assert!(
+        ended(command.stdout(writer).spawn().expect("run"))
+            .status
+            .success()
+    );
     assert_eq!(run(&broker, "topic ls"), "");
 }
 

@@ -1,7 +1,7 @@
 //! Tests of `seedlog start` without `--voters`, and of how startup treats the journals.
 
 use std::fs;
-use std::io::{read_to_string, BufRead, BufReader};
+use std::io::{BufRead, BufReader, read_to_string};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -16,7 +16,9 @@ use crate::process::*;
 fn start_in(cwd: &Path, more: &str) -> Command {
     fs::create_dir_all(cwd).expect("made");
     let mut command = seedlog();
-    let line = format!("start --listen 127.0.0.1:0 --journal-initial-bytes 128KiB --config offsets.topic.num.partitions=2{more}");
+    let line = format!(
+        "start --listen 127.0.0.1:0 --journal-initial-bytes 128KiB --config offsets.topic.num.partitions=2{more}"
+    );
     command
         .args(words(&line))
         .current_dir(cwd)
@@ -38,7 +40,10 @@ fn a_start_without_voters_serves_survives_a_kill_and_grows() {
     assert_eq!(consumed(&first, " -g g"), Vec::from_iter(20..30));
     let status = wait_for_output(&first, "cluster status", "up=0");
     let cluster = status.split_whitespace().nth(1).expect("an id");
-    let joins = format!(" --node-id 1 --peer-listen {} --voters 0@{peer} --cluster-id {cluster} --data second --format-if-empty", address(7571));
+    let joins = format!(
+        " --node-id 1 --peer-listen {} --voters 0@{peer} --cluster-id {cluster} --data second --format-if-empty",
+        address(7571)
+    );
     let mut second = started(&mut start_in(&cwd, &joins));
     client(&first, &words("cluster reassign t --replicas 1 --wait"));
     assert_eq!(consumed(&second, ""), Vec::from_iter(0..30));
@@ -46,8 +51,10 @@ fn a_start_without_voters_serves_survives_a_kill_and_grows() {
         [&mut second, &mut first].map(|it| stop(it, "-TERM")),
         [Some(0); 2]
     );
-    assert!(failed(&output_of(&mut start_in(&cwd, "")))
-        .contains("also has node 1; start with --peer-listen"));
+    assert!(
+        failed(&output_of(&mut start_in(&cwd, "")))
+            .contains("also has node 1; start with --peer-listen")
+    );
     fs::remove_dir_all(&cwd).expect("removed");
 }
 

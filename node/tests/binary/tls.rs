@@ -12,7 +12,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::Mechanism;
 
 use crate::process::*;
-use crate::security::{connect, Client, Site, BOOTSTRAP, OK, PASSWORD};
+use crate::security::{BOOTSTRAP, Client, OK, PASSWORD, Site, connect};
 
 pub const FILES: &str = "--tls-cert cert --tls-key key";
 
@@ -267,9 +267,11 @@ fn the_usual_openssl_certificates_serve_brokers_and_commands_until_they_expire()
             site.0.display()
         )),
     );
-    assert!(!site
-        .logged(&["User:CN=localhost"])
-        .contains("tls_certificate_invalid"));
+    assert!(
+        !site
+            .logged(&["User:CN=localhost"])
+            .contains("tls_certificate_invalid")
+    );
     drop(broker);
     install("v1-expired", "own");
     let _broker = site.start("mtls", flags);

@@ -5,17 +5,17 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::{Instant, UNIX_EPOCH};
 
-use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use ring::rand::SystemRandom;
-use ring::signature::{EcdsaKeyPair, KeyPair, ECDSA_P256_SHA256_FIXED_SIGNING as ES256};
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use seedlog_base::security::jwk::usable_keys;
 use seedlog_base::security::jwt::verified;
 use seedlog_core::sasl::Mechanism;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::process::*;
-use crate::security::{connect, Client, Site, OK};
+use crate::security::{Client, OK, Site, connect};
 use crate::tls::Authority;
 
 fn encoded(bytes: impl AsRef<[u8]>) -> String {

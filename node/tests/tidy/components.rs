@@ -1,7 +1,7 @@
 //! Checks that the components of core are encapsulated: each changes only through its methods, and only the shard
 //! holds more than one.
 
-use crate::repository::{assert_none, samples, sources, words, File};
+use crate::repository::{File, assert_none, samples, sources, words};
 
 /// Types with mutating methods but no invariant, whose fields may be public.
 const PLAIN: [(&str, &str); 5] = [

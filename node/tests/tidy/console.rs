@@ -1,6 +1,6 @@
 //! Checks the console's files: no way to turn text into markup or code, and a bound on their size.
 
-use crate::repository::{assert_none, files, samples, words, File};
+use crate::repository::{File, assert_none, files, samples, words};
 
 const FOLDER: &str = "node/http/src/console/assets/";
 const BYTES_MAX: usize = 160 << 10;

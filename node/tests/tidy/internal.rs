@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::repository::{assert_none, code, node_crates, samples, sources, words, File};
+use crate::repository::{File, assert_none, code, node_crates, samples, sources, words};
 
 /// The one crate that other programs use.
 const PUBLIC: &str = "node/test-cluster";

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use crate::imports;
-use crate::repository::{assert_none, code, node_crates, root, samples, sources, words, File};
+use crate::repository::{File, assert_none, code, node_crates, root, samples, sources, words};
 
 /// The top modules of core, from the bottom up. A module may import only those before it.
 const CORE: &str = "planted ids dense principal time timers seed error_code disk codec secret sasl batch work api limits pools \

@@ -1,6 +1,6 @@
 //! Checks the list of planted bugs: every bug has a site, and a check that exists and finds it.
 
-use crate::repository::{assert_none, files, samples, words, File};
+use crate::repository::{File, assert_none, files, samples, words};
 
 /// Its site is the simulator's clock, which selects it by number.
 const IN_THE_SIMULATOR: &str = "TimersFollowWallClock";

@@ -1,6 +1,6 @@
 //! Checks that the repository cites nothing that a clone lacks, and that the source paths in its docs exist.
 
-use crate::repository::{assert_none, files, samples, words, File};
+use crate::repository::{File, assert_none, files, samples, words};
 
 /// Documents that are not in the repository. Each name is split, so that this file does not cite it.
 const OUTSIDE: [[&str; 2]; 9] = [

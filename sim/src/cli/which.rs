@@ -121,11 +121,7 @@ pub fn range(text: &str) -> Result<(u64, u64), String> {
 }
 
 pub fn mode(plain: bool) -> Mode {
-    if plain {
-        Mode::Plain
-    } else {
-        Mode::Madsim
-    }
+    if plain { Mode::Plain } else { Mode::Madsim }
 }
 
 pub fn knobs(bug: Option<&str>) -> Result<Knobs, String> {

@@ -3,8 +3,8 @@
 use seedlog_core::planted::{Bug, Finder};
 
 use super::scenario::plan::Plan;
-use super::world::driver::run;
 use super::world::Options;
+use super::world::driver::run;
 
 /// The number of seeds after which a bug counts as missed.
 const SEEDS_MAX: usize = 2_000;

@@ -11,9 +11,9 @@ use seedlog_core::disk::DiskRequest;
 use super::file::{Change, File, SECTOR};
 use super::pages::Pages;
 use super::store::is_of_topic;
-use super::{path_of, SimDisk};
+use super::{SimDisk, path_of};
 use crate::choices::Choices;
-use crate::draws::{number_of, Draws};
+use crate::draws::{Draws, number_of};
 
 /// A damaged file: its path, its content before the damage, and the range of bytes that is lost.
 #[derive(Clone, Debug)]
@@ -406,9 +406,10 @@ mod tests {
             let mut rest = bytes[1024..].to_vec();
             rest.resize(1024, 0);
             let sectors: Vec<u8> = rest.chunks(SECTOR).map(|sector| sector[0]).collect();
-            assert!(rest
-                .chunks(SECTOR)
-                .all(|sector| sector.iter().all(|b| *b == sector[0])));
+            assert!(
+                rest.chunks(SECTOR)
+                    .all(|sector| sector.iter().all(|b| *b == sector[0]))
+            );
             *seen.entry(sectors).or_insert(0) += 1;
         }
         for whole in [vec![0, 0], vec![NEW, NEW], vec![NEW, 0], vec![0, NEW]] {

@@ -4,7 +4,7 @@ use seedlog_core::config::Config;
 use seedlog_core::log::frame::Fact;
 use seedlog_core::log::journal::Owner;
 use seedlog_core::log::pieces::Pieces;
-use seedlog_core::log::recovery::{recover, Recovery};
+use seedlog_core::log::recovery::{Recovery, recover};
 
 use super::SimDisk;
 

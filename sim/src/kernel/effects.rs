@@ -10,7 +10,7 @@ use super::host::{Host, Parts};
 use super::machine::Event;
 use super::prompt;
 use super::sockets::Sockets;
-use super::trace::{short, words, Actor, Kind};
+use super::trace::{Actor, Kind, short, words};
 use crate::disk::path_of;
 use crate::draws::number_of;
 

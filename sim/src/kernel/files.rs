@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use seedlog_core::shard::{Shard, LOCAL_STORE};
+use seedlog_core::shard::{LOCAL_STORE, Shard};
 
 use crate::disk::SimDisk;
 

@@ -100,7 +100,7 @@ pub trait Host: Sized {
     fn in_order(&mut self, site: &'static str, link: (ConnId, bool), delay_us: (u64, u64)) -> u64 {
         let now_us = self.now_us();
         let Parts { machine, draws, .. } = self.parts();
-        let key = link.0 .0 ^ (machine.index as u64) << 48;
+        let key = link.0.0 ^ (machine.index as u64) << 48;
         let at_us = now_us + draws.of(site, key).between(delay_us.0, delay_us.1);
         let free_us = machine.link_free.entry(link).or_default();
         *free_us = at_us.max(*free_us + 1);

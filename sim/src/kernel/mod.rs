@@ -29,11 +29,11 @@ pub mod trace;
 use seedlog_core::limits::Limits;
 
 pub use effects::count_fired;
-pub use host::{queue_input, Host, Parts};
+pub use host::{Host, Parts, queue_input};
 pub use link::Link;
 pub use machine::{Event, LinkEvent, Machine};
 
-pub use process::{kill, panic_text, start, take, turn, waits_for_tasks, Step};
+pub use process::{Step, kill, panic_text, start, take, turn, waits_for_tasks};
 pub use rest::unrest;
 pub use rows::wrong_entry;
 pub use sockets::Sockets;

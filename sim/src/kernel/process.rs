@@ -11,7 +11,7 @@ use super::effects::{carry_out, count_fired, end_disk_op};
 use super::host::{Host, Parts};
 use super::machine::{Event, LinkEvent, Machine};
 use super::sockets::Sockets;
-use super::trace::{short, Actor, Kind};
+use super::trace::{Actor, Kind, short};
 use super::{logins, rows};
 use crate::choices::Choices;
 use crate::draws::Draws;

@@ -268,7 +268,7 @@ mod tests {
     use crate::kernel::pending::PendingRequests;
 
     use seedlog_core::api::{PerTopic, TopicFetched};
-    use seedlog_core::batch::{build_batch, BatchSpec};
+    use seedlog_core::batch::{BatchSpec, build_batch};
     use seedlog_core::contract::Input;
 
     fn fetch_request() -> FetchRequest {

@@ -11,7 +11,7 @@ use seedlog_core::ids::ConnId;
 use seedlog_net::server::Call;
 
 use super::host::Host;
-use super::link::{Link, ReadPermit, UnsentResponse, READ_PERMIT_US};
+use super::link::{Link, READ_PERMIT_US, ReadPermit, UnsentResponse};
 use super::machine::{Event, LinkEvent, Machine};
 
 /// The bytes that a connection may buffer although its shard has no budget.
@@ -75,11 +75,7 @@ pub trait Sockets: Host {
         let now_us = self.now_us();
         let rank = |link: &Link| {
             let is_overdue = link.blocked && now_us - link.blocked_us >= Self::LONG_WAIT_US;
-            if is_overdue {
-                link.blocked_us
-            } else {
-                now_us
-            }
+            if is_overdue { link.blocked_us } else { now_us }
         };
         let links = self.machine().links.iter().filter(|it| waits(it.1));
         let mut waiting = Vec::from_iter(links.map(|(conn, link)| (rank(link), *conn)));

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use madsim::plugin::{simulator, Simulator};
+use madsim::plugin::{Simulator, simulator};
 use madsim::rand::GlobalRng;
 use madsim::runtime::{Handle, NodeHandle, Runtime};
 use madsim::task::NodeId;

@@ -1,15 +1,15 @@
 //! Many seeds: run, sum up, judge.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use seedlog_core::config::Knobs;
 
 use super::plan::{Ending, FaultKind, Plan};
 use super::report::Report;
-use super::run::{on_a_thread, Mode, Watch};
+use super::run::{Mode, Watch, on_a_thread};
 
 /// Campaigns below this size are not judged by the floors.
 pub const JUDGED_FROM: u64 = 200;
@@ -149,13 +149,15 @@ pub fn side_by_side<I: Sync, O: Send>(
     let outcomes = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
-            scope.spawn(|| loop {
-                let at = next.fetch_add(1, Ordering::Relaxed);
-                let Some(outcome) = items.get(at as usize).map(&work) else {
-                    return;
-                };
-                if let Ok(mut outcomes) = outcomes.lock() {
-                    outcomes.insert(at, outcome);
+            scope.spawn(|| {
+                loop {
+                    let at = next.fetch_add(1, Ordering::Relaxed);
+                    let Some(outcome) = items.get(at as usize).map(&work) else {
+                        return;
+                    };
+                    if let Ok(mut outcomes) = outcomes.lock() {
+                        outcomes.insert(at, outcome);
+                    }
                 }
             });
         }

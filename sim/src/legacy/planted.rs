@@ -7,7 +7,7 @@ use seedlog_core::planted::{Bug, Finder, Knobs};
 use super::campaign::cpu_seconds;
 use super::plan::Plan;
 use super::report::Report;
-use super::run::{on_a_thread, Mode, Run, Watch};
+use super::run::{Mode, Run, Watch, on_a_thread};
 
 /// A planted bug.
 #[derive(Clone, Debug)]

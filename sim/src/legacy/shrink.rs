@@ -6,7 +6,7 @@ use super::plan::Plan;
 use super::report::Report;
 use super::run::Run;
 use crate::cluster::scenario::shrinker::lines::Lines;
-use crate::cluster::scenario::shrinker::{smallest, Shrinkable};
+use crate::cluster::scenario::shrinker::{Shrinkable, smallest};
 
 pub use crate::cluster::scenario::shrinker::FAULTS_MAX;
 

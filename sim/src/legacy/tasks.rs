@@ -2,9 +2,9 @@
 
 use super::report::Report;
 use super::world::World;
-pub use crate::kernel::tasks::Lives;
-use crate::kernel::tasks::{run, Tasked};
 use crate::kernel::Step;
+pub use crate::kernel::tasks::Lives;
+use crate::kernel::tasks::{Tasked, run};
 
 /// A plan has one node.
 impl Tasked for World {

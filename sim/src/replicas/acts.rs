@@ -1,7 +1,7 @@
 //! The random actions of one step, by clients, the other brokers and faults.
 
 use bytes::Bytes;
-use seedlog_core::batch::{build_batch, place, take_record, BatchSpec, HEAD_LEN};
+use seedlog_core::batch::{BatchSpec, HEAD_LEN, build_batch, place, take_record};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::ledger::{Ledger, Proposal};
@@ -10,9 +10,9 @@ use seedlog_core::partition::{Leadership, Watermark};
 use seedlog_core::storage::Appending;
 
 use super::counters::{Counters, Op, TIMEOUT_MS};
-use super::model::{same, Broken};
+use super::model::{Broken, same};
 use super::process::{LedgerRequest, Process};
-use super::{id, Run, LEDGER};
+use super::{LEDGER, Run, id};
 use crate::disk::faults::FaultKind;
 
 const KEYS: u64 = 16;
@@ -275,7 +275,7 @@ impl Run {
                     "ledger",
                     (other.err(), leads),
                     (Some(ErrorCode::NotCoordinator), false),
-                )
+                );
             }
         };
         *unanswered += 1;

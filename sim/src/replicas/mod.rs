@@ -26,9 +26,9 @@ use seedlog_core::storage::Released;
 use seedlog_core::time::{Instant, Now};
 
 use crate::choices::Choices;
-use crate::disk::{path_of, SimDisk};
+use crate::disk::{SimDisk, path_of};
 use crate::draws::Draws;
-use model::{same, Broken, Model};
+use model::{Broken, Model, same};
 use process::Process;
 
 const STEPS: usize = 2_000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::batch::{parse_header, BatchHeader};
+use seedlog_core::batch::{BatchHeader, parse_header};
 use seedlog_core::disk::DiskDone;
 use seedlog_core::log::{ColdRead, Log, Producers, ReadPlan};
 use seedlog_core::partition::{CommitRule, Replica};
@@ -165,7 +165,7 @@ impl Model {
                         "{start}..{end} is not what was durable up to {}",
                         self.durable
                     ),
-                ))
+                ));
             }
         }
         (self.leads_from, self.told) = (None, [0; 2]);

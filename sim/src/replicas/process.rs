@@ -7,7 +7,7 @@ use seedlog_core::contract::{Effects, NeighbourMessage};
 use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::ledger::Ledgers;
 use seedlog_core::limits::Limits;
-use seedlog_core::metadata::{Image, LevelRecord, Record, LEVEL};
+use seedlog_core::metadata::{Image, LEVEL, LevelRecord, Record};
 use seedlog_core::seed::{Key, Seed};
 use seedlog_core::storage::Storage;
 use seedlog_core::time::Now;

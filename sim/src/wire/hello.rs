@@ -2,7 +2,7 @@
 //! The broker's codec responds without involving a shard, in the order of the requests.
 
 use bytes::{Buf, Bytes, BytesMut};
-use seedlog_core::api::table::{APIS, API_VERSIONS};
+use seedlog_core::api::table::{API_VERSIONS, APIS};
 use seedlog_core::error_code::ErrorCode;
 
 /// An ApiVersions version that no broker supports.

@@ -1,7 +1,7 @@
 //! Wraps batches in each codec's format without a compressor, so that no run's hash depends on a compressor's output.
 
 use bytes::Bytes;
-use seedlog_core::batch::{complete, ATTRIBUTE_COMPRESSION, HEAD_LEN};
+use seedlog_core::batch::{ATTRIBUTE_COMPRESSION, HEAD_LEN, complete};
 
 /// The gzip header. Only gzip frames get a content checksum here: lz4 and zstd frames have none, snappy has no frame.
 const GZIP: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];

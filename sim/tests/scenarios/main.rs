@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use libtest_mimic::{Arguments, Trial};
 use seedlog_core::config::Knobs;
 use seedlog_core::planted::Bug;
-use seedlog_sim::plan::{unmet, FaultKind, Plan};
-use seedlog_sim::run::{on_a_thread, Mode, Watch};
+use seedlog_sim::plan::{FaultKind, Plan, unmet};
+use seedlog_sim::run::{Mode, Watch, on_a_thread};
 use seedlog_sim::{cluster, scenario};
 
 /// A change of the broker's timing deals all draws anew. So a scenario may show its bug under any of so many seeds.

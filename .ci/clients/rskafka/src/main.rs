@@ -14,11 +14,11 @@ use std::io::{self, BufRead};
 use std::time::Duration;
 
 use chrono::DateTime;
+use rskafka::BackoffConfig;
 use rskafka::client::partition::{Compression, OffsetAt, PartitionClient, UnknownTopicHandling};
 use rskafka::client::{Client, ClientBuilder};
 use rskafka::record::Record;
-use rskafka::BackoffConfig;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

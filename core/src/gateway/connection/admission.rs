@@ -9,11 +9,11 @@
 //! Among waiting connections, proven readers alternate with the others. Of the others, the newest and the oldest
 //! alternate, so a client that arrives after a crowd does not wait until the whole crowd has timed out.
 
-use super::state::{is_produce, Connection, Queued};
+use super::state::{Connection, Queued, is_produce};
 use super::work_list::{Admission, Capacity, ResponseClass};
 use crate::api::Request;
-use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::Gateway;
+use crate::gateway::handlers::metadata::Cluster;
 use crate::ids::ConnId;
 use crate::limits::Limits;
 use crate::time::Instant;

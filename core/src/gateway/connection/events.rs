@@ -3,13 +3,13 @@
 //! A connection runs its requests in order, and only a Produce may overlap another Produce. Requests are queued here
 //! and started by `admission.rs`.
 
-use super::state::{is_produce, Connection, Pace};
+use super::state::{Connection, Pace, is_produce};
 use crate::api::{Request, Response};
 use crate::contract::{AuditEvent, CloseReason, Origin, ReadBudget};
-use crate::gateway::login::state::Login;
 use crate::gateway::Gateway;
+use crate::gateway::login::state::Login;
 use crate::ids::{ConnId, RequestId};
-use crate::pools::{Pool, Pools, LANES};
+use crate::pools::{LANES, Pool, Pools};
 use crate::turn::Turn;
 
 /// Under memory pressure, a connection must move this fraction of what it holds in each stall interval.

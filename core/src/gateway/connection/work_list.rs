@@ -51,11 +51,7 @@ pub struct Capacity {
 
 impl Capacity {
     pub fn of(self, proven: bool) -> bool {
-        if proven {
-            self.proven
-        } else {
-            self.others
-        }
+        if proven { self.proven } else { self.others }
     }
 }
 

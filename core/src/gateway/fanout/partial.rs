@@ -1,7 +1,7 @@
 //! Collects the per-partition results of a request from the shards, and builds the response from them.
 
 use crate::api::*;
-use crate::batch::{parse_header, sequence_after, BatchHeader, Marker};
+use crate::batch::{BatchHeader, Marker, parse_header, sequence_after};
 use crate::contract::{PartitionRequest, PartitionResult, TransactionRef};
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;

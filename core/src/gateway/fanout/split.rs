@@ -1,13 +1,13 @@
 //! Splits a request into one part per partition. This is the only place that resolves topic names to partition ids.
 
 use super::partial::{PartialResponse, PartitionApi, Parts, SequencedBatch};
-use super::validation::{deduplicated, time_refused, Deduplicated, RequestOptions, Topics};
+use super::validation::{Deduplicated, RequestOptions, Topics, deduplicated, time_refused};
 use crate::api::*;
 use crate::batch::Marker;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
-use crate::image::{is_internal, Image, Topic, SCHEMAS_TOPIC};
+use crate::image::{Image, SCHEMAS_TOPIC, Topic, is_internal};
 use crate::metadata::shard_of;
 
 fn partition_of(id: Uuid, topic: &Topic, index: i32) -> Result<PartitionId, ErrorCode> {

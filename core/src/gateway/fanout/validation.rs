@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::partial::PartitionApi;
 use crate::api::*;
-use crate::batch::{is_zstd, parse_header, BatchHeader};
+use crate::batch::{BatchHeader, is_zstd, parse_header};
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::log::precheck_batch;
@@ -62,7 +62,7 @@ impl RequestOptions {
     pub fn refused(&self, part: &PartitionRequest, internal: bool) -> Option<ErrorCode> {
         let error = match part {
             PartitionRequest::Produce(batch) if self.no_zstd && is_zstd(batch) => {
-                return Some(ErrorCode::UnsupportedCompressionType)
+                return Some(ErrorCode::UnsupportedCompressionType);
             }
             PartitionRequest::Abort(marker) if marker.is_commit => ErrorCode::InvalidRequest,
             _ if self.bad_acks => ErrorCode::InvalidRequiredAcks,

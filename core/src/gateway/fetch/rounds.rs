@@ -6,15 +6,15 @@
 
 use super::session_cache::InSession;
 use super::shards::FetchShards;
-use super::state::{wanted_bytes, FetchState};
+use super::state::{FetchState, wanted_bytes};
 use crate::api::*;
 use crate::contract::{PartitionRequest, SessionRequest, ShardParts, ShardRequest};
 use crate::error_code::ErrorCode;
+use crate::gateway::Gateway;
 use crate::gateway::fanout::partial::Parts;
 use crate::gateway::fanout::split::{by_shard, split};
 use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
-use crate::gateway::Gateway;
 use crate::ids::{ConnId, ShardId};
 use crate::turn::Turn;
 

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::shards::FetchShards;
-use super::state::{wanted_bytes, Changed};
+use super::state::{Changed, wanted_bytes};
 use crate::api::*;
 use crate::contract::{PartitionRequest, SessionRequest, ShardMessage};
 use crate::error_code::ErrorCode;

@@ -231,7 +231,7 @@ fn cut_at_batch(pieces: &mut Vec<Bytes>, max_bytes: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, BatchSpec, HEADER_LEN};
+    use crate::batch::{BatchSpec, HEADER_LEN, build_batch};
 
     #[test]
     fn aborted_transactions_are_cut_with_their_batches() {

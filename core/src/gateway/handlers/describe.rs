@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::metadata::{Cluster, CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
+use super::metadata::{CLUSTER_OPERATIONS, Cluster, TOPIC_OPERATIONS};
 use crate::api::*;
 use crate::config::ClientListener;
 use crate::error_code::ErrorCode;
 use crate::group::partition_of;
 use crate::ids::{NodeId, PartitionId};
 use crate::image::{
-    is_internal, PartitionState, OFFSETS_TOPIC, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
+    OFFSETS_TOPIC, PartitionState, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, is_internal,
 };
 use crate::metadata::{
-    decide_name, describe_configs, list_config_resources, security, TRANSACTIONS_NEED_UPGRADE,
+    TRANSACTIONS_NEED_UPGRADE, decide_name, describe_configs, list_config_resources, security,
 };
 
 impl Cluster<'_> {
@@ -86,7 +86,7 @@ impl Cluster<'_> {
                 return Err((
                     ErrorCode::InvalidRequest,
                     "there are no coordinators of this type",
-                ))
+                ));
             }
         };
         let found = topic.and_then(|(topic, known)| {

@@ -8,10 +8,10 @@ use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::{
-    is_internal, is_reserved, Image, LISTED_CONFIGS, OFFSETS_TOPIC, TRANSACTIONS_SINCE,
-    TRANSACTIONS_TOPIC,
+    Image, LISTED_CONFIGS, OFFSETS_TOPIC, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, is_internal,
+    is_reserved,
 };
-use crate::metadata::{decide_name, ADDED_MAX, DESCRIBED_BYTES};
+use crate::metadata::{ADDED_MAX, DESCRIBED_BYTES, decide_name};
 use crate::turn::Turn;
 
 /// The authorized operations on a topic and on the cluster without an authorizer: every bit that Kafka 4.3 has for them

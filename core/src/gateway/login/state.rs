@@ -1,6 +1,6 @@
 //! The state machine of one connection's SASL login and of its renewals (KIP-368).
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 
 use crate::api::Request;

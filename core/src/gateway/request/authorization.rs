@@ -1,13 +1,13 @@
 //! Checks every request, and then its response, against the login, the ACLs and the quotas.
 
 use super::in_flight::{Awaited, InFlight, ReplyTo};
-use crate::access::{check, Checked, Filter, Rights};
+use crate::access::{Checked, Filter, Rights, check};
 use crate::api::{FetchResponse, Request, Response};
 use crate::contract::CloseReason;
+use crate::gateway::Gateway;
 use crate::gateway::connection::state::is_produce;
 use crate::gateway::fetch::session_cache::InSession;
 use crate::gateway::handlers::metadata::Cluster;
-use crate::gateway::Gateway;
 use crate::ids::{ConnId, RequestId};
 use crate::principal::Identity;
 use crate::turn::Turn;

@@ -7,10 +7,10 @@ use crate::api::*;
 use crate::batch::producer_id_of;
 use crate::contract::{CloseReason, ShardMessage, ShardParts, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
+use crate::gateway::Gateway;
 use crate::gateway::fanout::partial::Parts;
 use crate::gateway::fanout::split::{by_shard, split};
 use crate::gateway::handlers::metadata::Cluster;
-use crate::gateway::Gateway;
 use crate::ids::ShardId;
 use crate::image::SECURITY_SINCE;
 use crate::metadata::security;
@@ -246,7 +246,7 @@ impl Gateway {
             Awaited::Groups(_) => return self.respond_now(turn, token),
             Awaited::Share(_) => return self.end_share_wait(turn, token, true),
             Awaited::LoginJob | Awaited::FailedLogin(_) | Awaited::Lags(_) => {
-                return self.drop_request(turn, token)
+                return self.drop_request(turn, token);
             }
             Awaited::Fetch(_) | Awaited::TimedOut => true,
         };

@@ -140,7 +140,7 @@ impl Gateway {
                     Awaited::Groups(groups)
                         if groups.is_parked && !self.conns[&in_flight.conn].gone =>
                     {
-                        return in_flight.held
+                        return in_flight.held;
                     }
                     _ => panic!("{in_flight:?} is parked"),
                 };

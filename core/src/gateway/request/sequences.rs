@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use super::in_flight::Awaited;
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
-use crate::gateway::fanout::partial::Sequence;
 use crate::gateway::Gateway;
+use crate::gateway::fanout::partial::Sequence;
 use crate::turn::Turn;
 
 /// The errors of a Produce after which clients send the same batch again.

@@ -6,9 +6,9 @@ use super::state::Lags;
 use crate::api::{DescribeShareGroupOffsetsResponse, ShareGroupOffsets};
 use crate::contract::peer::{Address, PeerMessage, QueueMessage};
 use crate::contract::{LogBounds, QueueDatagram};
-use crate::datagrams::{leader_of, send, PARTITIONS_PER_DATAGRAM};
-use crate::gateway::request::in_flight::Awaited;
+use crate::datagrams::{PARTITIONS_PER_DATAGRAM, leader_of, send};
 use crate::gateway::Gateway;
+use crate::gateway::request::in_flight::Awaited;
 use crate::ids::PartitionId;
 use crate::turn::Turn;
 

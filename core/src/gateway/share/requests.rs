@@ -11,8 +11,8 @@ use crate::contract::{
     Acknowledgements, Internal, Origin, QueueFetch, QueueRequest, ShardMessage, Worker,
 };
 use crate::error_code::ErrorCode;
-use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::gateway::Gateway;
+use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::group::check_share_heartbeat;
 use crate::ids::{ConnId, PartitionId, ShardId, Uuid};
 use crate::image::{SHARE_FEATURE, SHARE_GROUPS_SINCE};
@@ -297,7 +297,7 @@ impl Gateway {
                     turn,
                     in_flight,
                     Request::ShareAcknowledge(request).refusal(error, why),
-                )
+                );
             }
         };
         state.undelivered_delay_ms = u64::try_from(request.undelivered_delay_ms).ok();

@@ -5,10 +5,10 @@
 use super::state::{Round, ShareState};
 use crate::api::{Response, ShareTopicFetched};
 use crate::contract::{Internal, QueueFetch, QueueRequest, ShardMessage};
+use crate::gateway::Gateway;
 use crate::gateway::fetch::rounds::KEPT_SPARE;
 use crate::gateway::fetch::shards::FetchShards;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
-use crate::gateway::Gateway;
 use crate::ids::{ConnId, PartitionId, RequestId};
 use crate::image::ShareConfig;
 use crate::turn::Turn;

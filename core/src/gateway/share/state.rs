@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::sessions::{by_topic, Route};
+use super::sessions::{Route, by_topic};
 use crate::api::*;
 use crate::contract::{LogBounds, QueueFetch, Worker};
 use crate::error_code::ErrorCode;

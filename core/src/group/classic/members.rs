@@ -13,7 +13,7 @@ use crate::error_code::ErrorCode;
 use crate::group::deadlines::GroupTimer;
 use crate::group::record::{Change, ClassicMember, ClassicValue};
 use crate::group::state::KEY_BYTES;
-use crate::group::step::{millis, Step};
+use crate::group::step::{Step, millis};
 use crate::ledger::Ticket;
 use crate::time::Instant;
 

@@ -17,4 +17,4 @@ mod members;
 mod rebalance;
 mod requests;
 
-pub use members::{check_join, check_protocol, join_error, sync_error, ClassicGroup, Phase};
+pub use members::{ClassicGroup, Phase, check_join, check_protocol, join_error, sync_error};

@@ -1,6 +1,6 @@
 //! The phase transitions of a classic group, and the timers that drive them.
 
-use super::members::{join_error, pending_bytes, sync_error, ClassicGroup, Member, Phase};
+use super::members::{ClassicGroup, Member, Phase, join_error, pending_bytes, sync_error};
 use crate::api::*;
 use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::members::{
-    check_protocol, join_error, pending_bytes, sync_error, ClassicGroup, Member, Phase,
+    ClassicGroup, Member, Phase, check_protocol, join_error, pending_bytes, sync_error,
 };
 use crate::api::*;
 use crate::contract::RebalanceCause;

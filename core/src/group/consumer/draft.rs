@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::assignor::{range, uniform, Topics, ASSIGNORS};
+use super::assignor::{ASSIGNORS, Topics, range, uniform};
 use super::topics::Subscribed;
 use crate::codec::Wire;
 use crate::contract::RebalanceCause;
-use crate::group::assignment::{target_change, Current, PartitionEpochs, Partitions, Progress};
+use crate::group::assignment::{Current, PartitionEpochs, Partitions, Progress, target_change};
 use crate::group::deadlines::GroupTimer;
 use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue};
 use crate::group::state::{ConsumerGroup, KEY_BYTES};

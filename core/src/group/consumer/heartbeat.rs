@@ -6,7 +6,7 @@ use super::topics::compile;
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::group::assignment::{
-    by_topic, partitions_of, Current, PartitionEpochs, Partitions, Progress,
+    Current, PartitionEpochs, Partitions, Progress, by_topic, partitions_of,
 };
 use crate::group::deadlines::GroupTimer;
 use crate::group::record::{Change, MemberValue};

@@ -7,14 +7,14 @@
 
 use std::sync::Arc;
 
-use super::draft::{key_bytes, Draft, FIRST_EPOCH};
-use super::heartbeat::{sorted_unique, Refusal};
+use super::draft::{Draft, FIRST_EPOCH, key_bytes};
+use super::heartbeat::{Refusal, sorted_unique};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::assignment::{target_change, Current, Partitions, Progress};
-use crate::group::classic::{check_protocol, join_error, ClassicGroup};
+use crate::group::assignment::{Current, Partitions, Progress, target_change};
+use crate::group::classic::{ClassicGroup, check_protocol, join_error};
 use crate::group::deadlines::GroupTimer;
-use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
+use crate::group::embedded::{self, Assignment, CONSUMER, Subscription, by_id};
 use crate::group::record::*;
 use crate::group::step::Step;
 use crate::image::Image;

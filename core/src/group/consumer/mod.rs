@@ -15,6 +15,6 @@ mod migration;
 mod re2;
 mod topics;
 
-pub use draft::{preferred_assignor, Draft};
-pub use heartbeat::{check_heartbeat, sorted_unique, Refusal};
-pub use topics::{compile as compile_pattern, Subscribed};
+pub use draft::{Draft, preferred_assignor};
+pub use heartbeat::{Refusal, check_heartbeat, sorted_unique};
+pub use topics::{Subscribed, compile as compile_pattern};

@@ -18,8 +18,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
 ];
 
 /// The other general categories and the commonest scripts. Any other name is refused, as it may be a typo.
-const OTHER_CLASSES: &str =
-    "C Cc Cf Co Cs Lm Lo Lt M Mc Me Mn Nl No Pe Pf Pi Ps S Sc Sk Sm So Z Zl Zp Zs \
+const OTHER_CLASSES: &str = "C Cc Cf Co Cs Lm Lo Lt M Mc Me Mn Nl No Pe Pf Pi Ps S Sc Sk Sm So Z Zl Zp Zs \
     Arabic Cyrillic Devanagari Greek Han Hangul Hebrew Hiragana Inherited Katakana Thai";
 
 /// The meaning of one character or escape.

@@ -10,7 +10,7 @@ use siphasher::sip::SipHasher13;
 
 use super::record::ShareMember;
 use crate::group::assignment::Partitions;
-use crate::group::consumer::assignor::{uniform, Topics};
+use crate::group::consumer::assignor::{Topics, uniform};
 use crate::ids::Uuid;
 use crate::image::Image;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::assignment::{hash, topics_of, Assignment, Subscribers};
+use super::assignment::{Assignment, Subscribers, hash, topics_of};
 use super::record::{ShareChange, ShareEpoch, ShareMember};
 use super::state::ShareGroup;
 use crate::api::*;
@@ -10,12 +10,12 @@ use crate::codec::Wire;
 use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
 use crate::group::assignment::{by_topic, named};
-use crate::group::consumer::{sorted_unique, Refusal};
+use crate::group::consumer::{Refusal, sorted_unique};
 use crate::group::deadlines::GroupTimer;
 use crate::group::state::KEY_BYTES;
 use crate::group::step::Step;
-use crate::image::numeric_configs::SHARE_MAX_SIZE;
 use crate::image::ShareConfig;
+use crate::image::numeric_configs::SHARE_MAX_SIZE;
 
 /// The epoch of a group that has had no member. Kafka's groups begin there too.
 const FIRST_EPOCH: i32 = 1;

@@ -11,6 +11,6 @@ mod record;
 mod state;
 
 pub use assignment::Assignment;
-pub use members::{check_heartbeat, Members};
+pub use members::{Members, check_heartbeat};
 pub use record::{ShareChange, ShareRecord};
 pub use state::ShareGroup;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::codec::{Form, Malformed, Reader, Wire, Writer, OWN_TAG};
+use crate::codec::{Form, Malformed, OWN_TAG, Reader, Wire, Writer};
 use crate::contract::QueueValue;
 use crate::group::record::{read_value, write_value};
 use crate::ids::{PartitionId, Uuid};

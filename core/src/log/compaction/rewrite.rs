@@ -7,11 +7,11 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::batch::{
-    build_batch, parse_bare_header, place, with_records, AbortedRange, BatchHeader, BatchSpec,
-    HEADER_LEN,
+    AbortedRange, BatchHeader, BatchSpec, HEADER_LEN, build_batch, parse_bare_header, place,
+    with_records,
 };
 use crate::disk::{DiskRequest, Path};
-use crate::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::format::batch_index::{BatchEntry, ENTRY_LEN, Owner};
 use crate::format::frame::identity_checksum;
 use crate::log::{Log, Segment, SegmentName};
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Position;
-use crate::format::frame::{batch_pieces, Frame, JournalRecord};
+use crate::format::frame::{Frame, JournalRecord, batch_pieces};
 use crate::image::TopicConfig;
 use crate::log::{Log, OffsetRange, TailBatch};
 use crate::planted::Knobs;

@@ -7,8 +7,8 @@
 
 use bytes::Bytes;
 
-use crate::batch::{crc_holds, parse_bare_header, parse_header, HEADER_LEN};
-use crate::format::frame::{identity_checksum, JournalRecord, OFFSET_MAX};
+use crate::batch::{HEADER_LEN, crc_holds, parse_bare_header, parse_header};
+use crate::format::frame::{JournalRecord, OFFSET_MAX, identity_checksum};
 use crate::log::{Log, OffsetRange};
 
 impl Log {

@@ -6,7 +6,7 @@ mod planted;
 mod refused;
 mod table;
 
-pub use crate::format::producer::{OpenTransaction, Producer, PRODUCER_WINDOW};
+pub use crate::format::producer::{OpenTransaction, PRODUCER_WINDOW, Producer};
 pub use refused::Refused;
 pub use table::{Producers, SequenceCheck};
 

@@ -327,7 +327,7 @@ impl Producers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec};
+    use crate::batch::{BatchSpec, build_batch, parse_header};
     use crate::codec::Form;
     use crate::codec::{Reader, Wire};
     use bytes::{BufMut, Bytes, BytesMut};

@@ -17,7 +17,7 @@ use bytes::BytesMut;
 use super::{DroppedSegments, Segment, SegmentName};
 use crate::contract::Aside;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult, Path};
-use crate::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::format::batch_index::{BatchEntry, ENTRY_LEN, Owner};
 use crate::log::tail::Tail;
 use crate::planted::Knobs;
 

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::disk::{DiskDone, DiskResult};
-use crate::format::batch_index::{decode_entries, BatchEntry, Owner};
+use crate::format::batch_index::{BatchEntry, Owner, decode_entries};
 use crate::log::planted::batches_ignoring_identity;
 use crate::log::{ColdRead, Log, OffsetRange, SegmentName};
 

@@ -10,7 +10,7 @@ use super::orphans::{Known, OrphanScan, OrphanScanStep};
 use super::writer::Job;
 use crate::contract::Aside;
 use crate::disk::{DiskDone, DiskRequest, DiskResult, Path};
-use crate::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::format::batch_index::{BatchEntry, ENTRY_LEN, Owner};
 use crate::log::{Log, Segment, SegmentName, TailBatch};
 use crate::planted::Knobs;
 use crate::time::Instant;

@@ -19,7 +19,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::writer::Writing;
 use crate::disk::DiskRequest;
-use crate::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::format::batch_index::{BatchEntry, ENTRY_LEN, Owner};
 use crate::format::checkpoint::CheckpointPosition;
 use crate::log::{ColdRead, Log, SegmentName, TailBatch};
 

@@ -1,8 +1,8 @@
 //! The state of a log's writes to its segments: the job in progress, when to roll, and how much of the tail is written
 //! through.
 
-use super::orphans::OrphanScan;
 use super::Segment;
+use super::orphans::OrphanScan;
 use crate::disk::Path;
 use crate::format::checkpoint::CheckpointPosition;
 use crate::time::Instant;

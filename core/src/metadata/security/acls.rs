@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::image::acls::{acl_bytes, Hosts};
+use crate::image::acls::{Hosts, acl_bytes};
 use crate::image::quote::Quote;
 use crate::image::{Record, Security};
-use crate::metadata::space::{invalid_request, split, Budget, Refusal};
+use crate::metadata::space::{Budget, Refusal, invalid_request, split};
 
 /// The most ACLs that one request creates or deletes, as in Kafka.
 const CHANGED_MAX: usize = 10_000;

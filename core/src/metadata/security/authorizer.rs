@@ -10,9 +10,9 @@ use crate::config::Config;
 use crate::image::quote::Quote;
 use crate::image::security::authorizer_bytes;
 use crate::image::{
-    AuthorizerMode, AuthorizerRecord, Image, Record, AUTHORIZER_MODE, SECURITY_SINCE, SUPER_USERS,
+    AUTHORIZER_MODE, AuthorizerMode, AuthorizerRecord, Image, Record, SECURITY_SINCE, SUPER_USERS,
 };
-use crate::metadata::space::{doubled, invalid_config, invalid_request, Budget, Refusal};
+use crate::metadata::space::{Budget, Refusal, doubled, invalid_config, invalid_request};
 use crate::principal::Principal;
 
 /// The most bytes of [`SUPER_USERS`], which must fit a string of DescribeConfigs.
@@ -62,7 +62,7 @@ fn changed(before: &AuthorizerRecord, asked: &ConfigChanges) -> Result<Authorize
             _ => {
                 return Err(invalid_config(format!(
                     "{name} can only be set to a value, or deleted"
-                )))
+                )));
             }
         }
     }
@@ -73,7 +73,9 @@ fn validate(image: &Image, config: &Config, record: &AuthorizerRecord) -> Result
     let enforces = AuthorizerMode::of(record) == AuthorizerMode::Enforce;
     let is_user = |it: &String| Principal::from_trusted(it).is_user();
     let why = if image.level() < SECURITY_SINCE {
-        format!("{AUTHORIZER_MODE} and {SUPER_USERS} need a higher feature level: run `seedlog cluster upgrade` first")
+        format!(
+            "{AUTHORIZER_MODE} and {SUPER_USERS} need a higher feature level: run `seedlog cluster upgrade` first"
+        )
     } else if authorizer_bytes(record) > SUPER_USERS_BYTES_MAX {
         format!("{SUPER_USERS} has at most {SUPER_USERS_BYTES_MAX} bytes")
     } else if enforces && config.settings.has_keyless_peer_port {
@@ -138,7 +140,9 @@ pub fn check_caller(
             |it: &AuthorizerRecord| it.super_users.iter().any(|it| it == caller.as_str());
         let may = deciding.is_none_or(|it| caller.is_user() && is_listed(it));
         if after != *before && !may && *caller != Principal::BROKER {
-            return Err("only a superuser who has logged in may enter or leave the mode enforce, or change super.users under it");
+            return Err(
+                "only a superuser who has logged in may enter or leave the mode enforce, or change super.users under it",
+            );
         }
     }
     Ok(())

@@ -9,7 +9,7 @@ use crate::image::quotas::quota_bytes;
 use crate::image::quote::Quote;
 use crate::image::{QuotaKind, QuotaRecord, Record, Security};
 use crate::limits::CLIENT_ID_CHARS;
-use crate::metadata::space::{doubled, invalid_request, split, Budget, Refusal};
+use crate::metadata::space::{Budget, Refusal, doubled, invalid_request, split};
 use crate::principal::USER_NAME_MAX;
 
 const IP_ALONE: &str = "an ip cannot be combined with a user or a client-id";
@@ -73,7 +73,10 @@ fn changed(mut record: QuotaRecord, ops: &[QuotaChange]) -> Result<QuotaRecord, 
     }
     let is_ip = record.entity.iter().any(|it| it.entity_type == ENTITY_IP);
     for op in ops {
-        let rate = match (QuotaKind::ALL.into_iter().find(|it| it.key() == op.key), is_ip) {
+        let rate = match (
+            QuotaKind::ALL.into_iter().find(|it| it.key() == op.key),
+            is_ip,
+        ) {
             (Some(QuotaKind::Produce), false) => &mut record.produce_rate,
             (Some(QuotaKind::Fetch), false) => &mut record.fetch_rate,
             (Some(QuotaKind::Connections), true) => &mut record.connection_rate,
@@ -81,7 +84,7 @@ fn changed(mut record: QuotaRecord, ops: &[QuotaChange]) -> Result<QuotaRecord, 
                 return Err(invalid_request(format!(
                     "quota '{}' is not supported for this entity: a user or client-id takes producer_byte_rate and consumer_byte_rate, and an ip connection_creation_rate",
                     Quote(&op.key)
-                )))
+                )));
             }
         };
         let wanted = if op.remove {

@@ -12,9 +12,9 @@ use crate::image::{
     AuthorizerRecord, CredentialRecord, Image, Record, RemoveCredentialRecord, SaltKeyRecord,
     Security,
 };
-use crate::metadata::space::{doubled, split, Budget, Refusal};
+use crate::metadata::space::{Budget, Refusal, doubled, split};
 use crate::principal::{Principal, USER_NAME_MAX};
-use crate::sasl::{ScramCredential, ScramHash, ITERATIONS, SALT_BYTES};
+use crate::sasl::{ITERATIONS, SALT_BYTES, ScramCredential, ScramHash};
 use crate::secret::Secret;
 
 /// One change of a user: a mechanism's code, and its new credential unless that is deleted.

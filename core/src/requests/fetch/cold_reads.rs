@@ -14,8 +14,8 @@ use crate::ids::{OpId, PartitionId};
 use crate::log::planted::batches_ignoring_identity;
 use crate::log::{ColdRead, Log, OffsetRange, ReadPlan, TimeLookup};
 use crate::partition::Replica;
-use crate::requests::disk_reads::{DiskRead, FetchRead, Limit, ReadFor};
 use crate::requests::Requests;
+use crate::requests::disk_reads::{DiskRead, FetchRead, Limit, ReadFor};
 use crate::turn::Turn;
 
 impl Requests {

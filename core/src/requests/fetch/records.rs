@@ -6,8 +6,8 @@ use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartId};
 use crate::log::ReadPlan;
 use crate::partition::Replica;
-use crate::requests::disk_reads::{DiskRead, FetchRead, Limit, ReadFor};
 use crate::requests::Requests;
+use crate::requests::disk_reads::{DiskRead, FetchRead, Limit, ReadFor};
 use crate::turn::Turn;
 
 /// Builds a partition's result. `more` says that further records exist beyond `limit`.

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::validation::{shed_error, QueuedBatch, ToCheck};
+use super::validation::{QueuedBatch, ToCheck, shed_error};
 use crate::api::{PartitionProduced, RecordError};
 use crate::batch::{is_compressed, parse_header};
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartId, PartitionId, WorkId};
-use crate::log::{validate_checked, AppendError};
+use crate::log::{AppendError, validate_checked};
 use crate::partition::{Replica, Watermark};
-use crate::requests::pending::Batch;
 use crate::requests::Requests;
+use crate::requests::pending::Batch;
 use crate::storage::{AppendOutcome, Storage};
 use crate::turn::Turn;
 use crate::work::WorkResult;

@@ -5,7 +5,7 @@
 //! written as many bytes as the next large batch has, that batch may use their space, and they wait for it.
 
 use crate::ids::ConnId;
-use crate::requests::fair_queue::{FairQueue, Weighted, QUANTUM_BYTES};
+use crate::requests::fair_queue::{FairQueue, QUANTUM_BYTES, Weighted};
 use crate::requests::pending::Batch;
 
 /// The blocked batches of both classes, by connection.

@@ -9,7 +9,7 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::batch::{BatchHeader, Compression, RecordRules, HEADER_LEN};
+use crate::batch::{BatchHeader, Compression, HEADER_LEN, RecordRules};
 use crate::contract::Effects;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
@@ -17,7 +17,7 @@ use crate::limits::Limits;
 use crate::log::{AppendError, ValidatedBatch};
 use crate::requests::pending::Batch;
 use crate::time::Instant;
-use crate::work::{Weight, WorkJob, WorkRequest, PLAIN_BATCH_MAX};
+use crate::work::{PLAIN_BATCH_MAX, Weight, WorkJob, WorkRequest};
 
 /// The input of a validation job: the batch's header, the rules for its records, and the codec to recompress with.
 #[derive(Clone, Copy, Debug)]
@@ -393,7 +393,7 @@ pub fn shed_error() -> AppendError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec};
+    use crate::batch::{BatchSpec, build_batch, parse_header};
     use crate::ids::Uuid;
 
     fn partition(index: u32) -> PartitionId {

@@ -11,7 +11,7 @@ use crate::partition::Replica;
 use crate::requests::disk_reads::{DiskRead, ReadFor};
 use crate::requests::{Isolation, Requests};
 use crate::turn::Turn;
-use crate::work::{Weight, WorkJob, WorkRequest, WorkResult, PLAIN_LOGGED_MAX};
+use crate::work::{PLAIN_LOGGED_MAX, Weight, WorkJob, WorkRequest, WorkResult};
 
 fn offset_part(index: i32, offset: i64, timestamp: i64, leader_epoch: i32) -> PartitionResult {
     PartitionResult::Offset(PartitionOffset {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::config::config;
 use super::disk::Disk;
-use crate::batch::{parse_header, Marker};
+use crate::batch::{Marker, parse_header};
 use crate::config::Config;
 use crate::contract::{
     Effects, PartitionRequest, PartitionResult, ShardEvent, ShardMessage, ShardResponse,
@@ -14,7 +14,7 @@ use crate::contract::{
 use crate::disk::DiskDone;
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, NodeId, PartitionId, ShardId, Uuid};
-use crate::image::{Image, LevelRecord, Record, TopicConfig, LEVEL};
+use crate::image::{Image, LEVEL, LevelRecord, Record, TopicConfig};
 use crate::log::{ColdRead, Log, ReadPlan};
 use crate::partition::{Leadership, Replica};
 use crate::requests::{Isolation, Requests};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::broker::Broker;
 use crate::api::{PartitionFetch, PartitionFetched};
-use crate::batch::{take_record, verify, Marker, HEADER_LEN};
+use crate::batch::{HEADER_LEN, Marker, take_record, verify};
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::requests::Isolation;

@@ -2,7 +2,7 @@
 
 use super::broker::{Broker, ID, PEER};
 use crate::api::PartitionFetch;
-use crate::batch::{build_batch, BatchSpec};
+use crate::batch::{BatchSpec, build_batch};
 use crate::contract::PartitionRequest;
 use crate::ids::NodeId;
 use crate::image::{PartitionState, PartitionsRecord, Record, TopicConfig, TopicRecord};

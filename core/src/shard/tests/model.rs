@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::broker::{Broker, ID, PEER};
 use super::consumer::{delivered, fetch_at, fetched};
-use crate::batch::{build_batch, into_transactional, parse_header, BatchSpec, Marker};
+use crate::batch::{BatchSpec, Marker, build_batch, into_transactional, parse_header};
 use crate::contract::peer::Copied;
 use crate::contract::{PartitionRequest, ShardEvent};
 use crate::error_code::ErrorCode;

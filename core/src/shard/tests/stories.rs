@@ -6,7 +6,7 @@ use super::broker::{Broker, ID, PEER};
 use super::config::{assert_finds, config};
 use super::consumer::{delivered, fetch_at, fetched};
 use crate::api::PartitionOffsetQuery;
-use crate::batch::{build_batch, into_transactional, parse_header, place, BatchSpec, Marker};
+use crate::batch::{BatchSpec, Marker, build_batch, into_transactional, parse_header, place};
 use crate::contract::{PartitionRequest, PartitionResult, ShardEvent, ShardMessage};
 use crate::error_code::ErrorCode;
 use crate::format::checkpoint::Entry;
@@ -481,11 +481,13 @@ fn a_marker_that_was_written_through_survives_a_start_and_a_carry() {
     assert_eq!(broker.log().through_end(), broker.log().end());
     for epoch in [3, 4] {
         broker.restart();
-        assert!(broker
-            .log()
-            .tail()
-            .iter()
-            .all(|it| broker.log().is_cold(it)));
+        assert!(
+            broker
+                .log()
+                .tail()
+                .iter()
+                .all(|it| broker.log().is_cold(it))
+        );
         // Blocks that change nothing push the ring round.
         broker.lead(epoch, Some(&[PEER]));
         broker.events.clear();

@@ -12,8 +12,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
-use crate::format::checkpoint::{CheckpointPosition, Entry, CHECKPOINT_HEADER};
-use crate::format::ring::{Extent, Proof, PAGE};
+use crate::format::checkpoint::{CHECKPOINT_HEADER, CheckpointPosition, Entry};
+use crate::format::ring::{Extent, PAGE, Proof};
 use crate::ids::PartitionId;
 
 /// The most bytes of non-urgent entries that are staged at once. Encoding them takes a few milliseconds.

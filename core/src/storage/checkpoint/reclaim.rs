@@ -9,8 +9,8 @@ use crate::disk::{DiskError, DiskResult};
 use crate::format::ring::PAGE;
 use crate::ids::PartitionId;
 use crate::log::Log;
-use crate::storage::disk_ops::DiskTask;
 use crate::storage::Storage;
+use crate::storage::disk_ops::DiskTask;
 use crate::turn::Turn;
 
 impl Storage {

@@ -6,9 +6,9 @@ use crate::disk::{DiskRequest, DiskResult};
 use crate::format::checkpoint::{Entry, Tombstone};
 use crate::ids::PartitionId;
 use crate::log::Log;
+use crate::storage::Storage;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::journal::Change;
-use crate::storage::Storage;
 use crate::turn::Turn;
 
 impl Storage {

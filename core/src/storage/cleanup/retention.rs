@@ -1,8 +1,8 @@
 //! Runs retention and producer expiry. Every few seconds a scan examines the partitions that have changed or whose time
 //! has come, a limited number per turn. An idle partition costs nothing.
 
-use super::planted::planted_expiration;
 use super::SCAN_EVERY_MS;
+use super::planted::planted_expiration;
 use crate::ids::PartitionId;
 use crate::log::Ages;
 use crate::storage::Storage;

@@ -12,7 +12,7 @@ use crate::batch::parse_bare_header;
 use crate::config::Config;
 use crate::disk::DiskRequest;
 use crate::log::{AbortSearch, ColdRead, Log, ReadPlan, Segment, SegmentName};
-use crate::work::keys::{KeyMap, Run, ENTRY_BYTES};
+use crate::work::keys::{ENTRY_BYTES, KeyMap, Run};
 use crate::work::{Filter, WorkRequest, WorkResult};
 
 /// The bytes that one read fetches and one job processes.

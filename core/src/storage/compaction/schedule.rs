@@ -1,13 +1,13 @@
 //! Starts compaction passes, stages the manifests of their swaps, and releases the replaced segments.
 
-use super::{Progress, Replaced, CLEANER_WORK};
+use super::{CLEANER_WORK, Progress, Replaced};
 use crate::disk::DiskResult;
 use crate::ids::{PartitionId, WorkId};
 use crate::image::PartitionState;
 use crate::log::{Log, SegmentName};
 use crate::partition::Replica;
-use crate::storage::disk_ops::CleanerOp;
 use crate::storage::Storage;
+use crate::storage::disk_ops::CleanerOp;
 use crate::turn::Turn;
 use crate::work::WorkResult;
 

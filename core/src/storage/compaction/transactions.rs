@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use crate::batch::{
-    parse_bare_header, with_records, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEADER_LEN,
+    ATTRIBUTE_LOG_APPEND_TIME, BatchHeader, HEADER_LEN, parse_bare_header, with_records,
 };
 use crate::log::{AbortSearch, Log};
 use crate::work::keys::KeyMap;

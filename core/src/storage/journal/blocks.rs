@@ -8,9 +8,9 @@ use crate::dense::PartitionSet;
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::Position;
+use crate::storage::Storage;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::replicas::Released;
-use crate::storage::Storage;
 use crate::turn::Turn;
 
 /// An idle shard attests its last block after this long.

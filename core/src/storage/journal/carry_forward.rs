@@ -13,8 +13,8 @@ use bytes::Bytes;
 use super::Change;
 use crate::contract::ShardEvent;
 use crate::ids::PartitionId;
-use crate::storage::replicas::ByBlock;
 use crate::storage::Storage;
+use crate::storage::replicas::ByBlock;
 use crate::turn::Turn;
 
 impl Storage {

@@ -4,10 +4,10 @@ use super::RETRY_AFTER_MS;
 use crate::config::Config;
 use crate::contract::DiskAction;
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
-use crate::format::ring::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
+use crate::format::ring::{FIRST_PAGE, Owner, PAGE, Ring, file_header};
+use crate::storage::Storage;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::lifecycle::Stage;
-use crate::storage::Storage;
 use crate::turn::Turn;
 
 /// The suffix of a journal that is still being created.

@@ -22,11 +22,11 @@ use bytes::Bytes;
 use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
 use crate::format::frame::may_be_extent;
-use crate::format::ring::{pages_for, BlockSpec, Proof, Ring, BLOCK_HEADER, PAGE};
+use crate::format::ring::{BLOCK_HEADER, BlockSpec, PAGE, Proof, Ring, pages_for};
 use crate::ids::PartitionId;
 use crate::log::Position;
 use crate::storage::replicas::Requester;
-use crate::time::{earliest, Instant};
+use crate::time::{Instant, earliest};
 
 /// A block holds at most this many bytes of frames, and at most a sixteenth of the ring, which bounds the time of a
 /// sync. It always takes at least one frame.

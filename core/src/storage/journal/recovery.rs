@@ -12,19 +12,19 @@ use super::file::owner;
 use crate::codec::{Form, Malformed, Reader};
 use crate::contract::{DiskAction, HaltCause, ShardEvent, ShardMessage};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
-use crate::format::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
+use crate::format::checkpoint::{CHECKPOINT_HEADER, Entry, Tombstone};
 use crate::format::frame::{Frame, JournalRecord};
 use crate::format::pieces::Pieces;
-use crate::format::ring::{Extent, Proof, PAGE};
-use crate::format::ring_scan::{is_foreign, scan_journal, Recovered};
+use crate::format::ring::{Extent, PAGE, Proof};
+use crate::format::ring_scan::{Recovered, is_foreign, scan_journal};
 use crate::ids::PartitionId;
 use crate::image::TopicConfig;
 use crate::log::Log;
 use crate::metadata::METADATA;
+use crate::storage::Storage;
 use crate::storage::checkpoint::checkpoint_path;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::lifecycle::Stage;
-use crate::storage::Storage;
 use crate::turn::Turn;
 
 /// The first checkpoint file from number `from` on that the proof covers, and how much of it.

@@ -12,8 +12,8 @@ use crate::contract::ShardEvent;
 use crate::disk::DiskResult;
 use crate::format::ring::PAGE;
 use crate::ids::PartitionId;
-use crate::storage::disk_ops::DiskTask;
 use crate::storage::Storage;
+use crate::storage::disk_ops::DiskTask;
 use crate::turn::Turn;
 
 /// The feature level from which every build reads extents.

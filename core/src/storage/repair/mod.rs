@@ -19,7 +19,7 @@ use crate::config::Config;
 use crate::ids::PartitionId;
 use crate::log::{ColdRead, Log, OffsetRange, SegmentVerifier};
 use crate::storage::replicas::Replicas;
-use crate::time::{earliest, Instant};
+use crate::time::{Instant, earliest};
 
 /// The pause between two suspicions, and between two sweeps. The latter doubles, up to 32 times this, while sweeps
 /// repair nothing.

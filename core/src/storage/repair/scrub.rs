@@ -1,16 +1,16 @@
 //! Runs the scrubber's reads and repairs, marks the damage that they find, and reports each replica's health.
 
 use super::rewrite::{Need, Repair};
-use super::{Cause, Check, Task, PAUSE_MS};
-use crate::contract::peer::{Copied, CopyWanted};
+use super::{Cause, Check, PAUSE_MS, Task};
 use crate::contract::ShardEvent;
+use crate::contract::peer::{Copied, CopyWanted};
 use crate::disk::{DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::{Log, OffsetRange, Verified};
 use crate::metadata::METADATA;
 use crate::partition::Replica;
-use crate::storage::disk_ops::DiskTask;
 use crate::storage::Storage;
+use crate::storage::disk_ops::DiskTask;
 use crate::turn::Turn;
 
 /// How long the disk counts as full after the last sign of it.

@@ -1,17 +1,17 @@
 //! Creates, configures and drops the replicas of a shard as the committed metadata changes, and sets their roles.
 
-use super::planted::{dir_without_topic_id, last_epoch_or, with_whole_name};
 use super::Released;
+use super::planted::{dir_without_topic_id, last_epoch_or, with_whole_name};
 use crate::contract::ShardEvent;
 use crate::format::frame::{JournalRecord, METADATA_DIR, TOPICS};
 use crate::ids::{NodeId, PartitionId};
 use crate::image::stopping::STOPPING;
 use crate::image::{Image, PartitionState, Record, RemoveTopicRecord, Topic, TopicConfig};
 use crate::log::Log;
-use crate::metadata::{shard_of, METADATA};
+use crate::metadata::{METADATA, shard_of};
 use crate::partition::{CommitRule, Leadership};
-use crate::storage::journal::Change;
 use crate::storage::Storage;
+use crate::storage::journal::Change;
 use crate::turn::Turn;
 
 /// A local log that last saw its topic at or before the returned metadata offset must be fetched again.

@@ -12,7 +12,7 @@ pub use totals::ByBlock;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
 
-use totals::{shift, Summary, Totals};
+use totals::{Summary, Totals, shift};
 
 use crate::contract::ShardEvent;
 use crate::dense::DenseMap;
@@ -374,7 +374,7 @@ impl Replicas {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec};
+    use crate::batch::{BatchSpec, build_batch, parse_header};
     use crate::ids::Uuid;
 
     fn id(index: u32) -> PartitionId {

@@ -1,15 +1,15 @@
 //! Exchanges state with the replication component: changed replicas and batch ages go out, and peers' progress comes
 //! in. Also restarts a follower's log at its leader's log start.
 
-use crate::batch::{build_batch, place, BatchSpec};
+use crate::batch::{BatchSpec, build_batch, place};
 use crate::contract::peer::{AppendAge, Continuation};
 use crate::error_code::ErrorCode;
 use crate::format::frame::JournalRecord;
 use crate::ids::{NodeId, PartitionId};
 use crate::metadata::METADATA;
 use crate::partition::{Replica, Watermark};
-use crate::storage::journal::Change;
 use crate::storage::Storage;
+use crate::storage::journal::Change;
 use crate::turn::Turn;
 
 /// The feature level from which leaders send the ages of batches.

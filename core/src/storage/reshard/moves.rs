@@ -6,11 +6,11 @@ use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::format::checkpoint::Manifest;
 use crate::ids::{PartitionId, ShardId};
 use crate::log::Log;
-use crate::metadata::{shard_of, METADATA};
+use crate::metadata::{METADATA, shard_of};
 use crate::partition::Replica;
+use crate::storage::Storage;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::lifecycle::Stage;
-use crate::storage::Storage;
 use crate::turn::Turn;
 
 impl Storage {

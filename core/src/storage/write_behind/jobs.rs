@@ -4,8 +4,8 @@ use crate::contract::ShardEvent;
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::{Job, Log, OrphanScanStep};
-use crate::storage::disk_ops::{DiskTask, JobId};
 use crate::storage::Storage;
+use crate::storage::disk_ops::{DiskTask, JobId};
 use crate::turn::Turn;
 
 impl Storage {

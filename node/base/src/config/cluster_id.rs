@@ -1,6 +1,6 @@
 //! Parses `--cluster-id`, which is either an id in Kafka's base64 format or a name from which an id is derived.
 
-use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use seedlog_core::ids::Uuid;
 use sha2::{Digest, Sha256};
 

@@ -60,10 +60,14 @@ impl HttpOptions {
             ("console", "") => self.has_console = true,
             ("registry", "") => self.has_registry = true,
             ("admin", "") => self.has_admin = true,
-            ("origins", _) if list.iter().all(|it| it == "*" || is_origin(it)) => self.origins.extend(list),
+            ("origins", _) if list.iter().all(|it| it == "*" || is_origin(it)) => {
+                self.origins.extend(list)
+            }
             ("origins", _) => {
-                return Err("origins takes origins such as https://app.example.com, joined by +; leave out any \
-                            path, final slash and default port")
+                return Err(
+                    "origins takes origins such as https://app.example.com, joined by +; leave out any \
+                            path, final slash and default port",
+                );
             }
             ("hosts", _) if list.iter().all(|it| is_host(it)) => self.hosts.extend(list),
             ("hosts", _) => return Err("hosts takes host names without a port, joined by +"),

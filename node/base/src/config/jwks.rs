@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::config::file;
-use crate::security::jwk::{usable_keys, Jwk, ALGORITHMS};
+use crate::security::jwk::{ALGORITHMS, Jwk, usable_keys};
 
 /// The maximum size of a key set.
 pub const BYTES_MAX: usize = 1 << 20;

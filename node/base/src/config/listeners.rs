@@ -14,8 +14,7 @@ const LISTENERS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
-const OPTIONS: &str =
-    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, admin, registry, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
+const OPTIONS: &str = "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, admin, registry, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -151,7 +150,7 @@ fn mechanisms(names: &str) -> Result<Vec<Mechanism>, &'static str> {
             None => {
                 return Err(
                     "sasl takes SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER, joined by +",
-                )
+                );
             }
         }
     }
@@ -231,7 +230,7 @@ impl Listener {
     fn set(&mut self, option: &str) -> Result<(), String> {
         match option.split_once('=').unwrap_or((option, "")) {
             ("advertise", _) if self.advertise.is_some() => {
-                return Err("advertise is given twice".into())
+                return Err("advertise is given twice".into());
             }
             ("advertise", address) => self
                 .set_advertise(address)
@@ -244,7 +243,7 @@ impl Listener {
                     .ok_or("max must be a number of connections, 1 or greater")?
             }
             ("sasl", _) if !self.mechanisms.is_empty() => {
-                return Err("sasl is given twice; join mechanisms with +".into())
+                return Err("sasl is given twice; join mechanisms with +".into());
             }
             ("sasl", names) => self.mechanisms = mechanisms(names)?,
             ("cert", path) => set_file(&mut self.cert, "cert", path)?,
@@ -256,7 +255,7 @@ impl Listener {
             _ => {
                 return Err(format!(
                     "the listener options are {OPTIONS}, separated by &"
-                ))
+                ));
             }
         }
         Ok(())
@@ -295,7 +294,9 @@ impl Listener {
             return Err("HTTP has no SCRAM; sasl=PLAIN checks the same users' passwords");
         }
         if http.origins.iter().any(|it| it == "*") && self.mechanisms.is_empty() {
-            Err("origins=* needs the option sasl, because any web page could otherwise read and write")
+            Err(
+                "origins=* needs the option sasl, because any web page could otherwise read and write",
+            )
         } else {
             Ok(())
         }
@@ -308,13 +309,17 @@ impl Listener {
             .iter()
             .any(|it| self.mechanisms.contains(it));
         match &self.name[..] {
-            "ssl" | "sasl_ssl" | "https" if !self.has_tls => Err("this name implies TLS; add the option tls"),
+            "ssl" | "sasl_ssl" | "https" if !self.has_tls => {
+                Err("this name implies TLS; add the option tls")
+            }
             "sasl_ssl" | "sasl_plaintext" if self.mechanisms.is_empty() => {
                 Err("this name implies SASL; add an option such as sasl=SCRAM-SHA-512")
             }
             _ if self.cert.is_some() != self.key.is_some() => Err("cert and key need each other"),
             _ if self.cert.is_some() && !self.has_tls => Err("cert needs the option tls or mtls"),
-            _ if self.client_ca.is_some() && !self.has_mtls => Err("client-ca needs the option mtls"),
+            _ if self.client_ca.is_some() && !self.has_mtls => {
+                Err("client-ca needs the option mtls")
+            }
             _ if sends_secret && !is_private && !is_insecure => Err(
                 "PLAIN and OAUTHBEARER send secrets in clear text; add the option tls, or insecure on a private network",
             ),

@@ -5,7 +5,7 @@ use p12_keystore::{Certificate, KeyStore, Pkcs12Archive, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use seedlog_core::secret::Secret;
 
-use crate::security::der::{elements, encoded, first_element, SEQUENCE};
+use crate::security::der::{SEQUENCE, elements, encoded, first_element};
 
 const VERSION_3: &[u8] = &[2, 1, 3];
 
@@ -35,7 +35,7 @@ impl Passwords {
                     return Err(format!(
                         "the file's encryption is not supported; convert a store with \
                          {TO_PEM}, and a key with {TO_PKCS8}"
-                    ))
+                    ));
                 }
                 // A wrong password can decrypt to any garbage.
                 Err(_) => {}

@@ -5,8 +5,8 @@
 use std::ops::RangeInclusive;
 
 use seedlog_core::config::{
-    boolean, check_batch_size, number, Config, Settings, TopicDefaults,
-    TRANSACTION_CONNECTION_CHECK,
+    Config, Settings, TRANSACTION_CONNECTION_CHECK, TopicDefaults, boolean, check_batch_size,
+    number,
 };
 use seedlog_core::image::{broker_name_of, is_cluster_config};
 use seedlog_core::limits::Limits;
@@ -14,7 +14,7 @@ use seedlog_core::metadata::ADDED_MAX;
 
 use crate::config::pools;
 use crate::config::suggest::closest;
-use crate::config::units::{name_and_value, NotNameValue};
+use crate::config::units::{NotNameValue, name_and_value};
 use crate::memory;
 use crate::security::principal_rules::PrincipalRules;
 
@@ -163,7 +163,9 @@ impl BrokerSettings {
             JOURNAL_MEMORY => self.journal_memory_bytes = Some(within(1 << 20..=1 << 40)?),
             MEMORY_LIMIT if value.trim() == "-1" => self.memory_limit = memory::limit(),
             MEMORY_LIMIT => {
-                let why = format!("{name} is a size from 64MiB on, or -1 for the memory of the machine or container");
+                let why = format!(
+                    "{name} is a size from 64MiB on, or -1 for the memory of the machine or container"
+                );
                 self.memory_limit = within(64 << 20..=i64::MAX as u64).map_err(|_| invalid(why))?
             }
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
@@ -172,7 +174,7 @@ impl BrokerSettings {
                     PrincipalRules::parse(value).map_err(|why| invalid(format!("{name}: {why}")))?
             }
             _ if Self::list().iter().all(|it| it.0 != name) => {
-                return Err(SettingError::Unknown { name: name.into() })
+                return Err(SettingError::Unknown { name: name.into() });
             }
             _ => self.settings = self.settings.with(name, value).map_err(invalid)?,
         }

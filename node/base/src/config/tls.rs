@@ -4,16 +4,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::ServerConfig;
 use seedlog_core::secret::Secret;
 use tracing::Level;
 use x509_parser::time::ASN1Time;
 
 use crate::config::bootstrap_user::read_password;
-use crate::config::store::{provider, Passwords, Store, StoreError};
+use crate::config::store::{Passwords, Store, StoreError, provider};
 use crate::logging::line::Line;
 use crate::security::certificate;
 use crate::tls::chain::check_dates;

@@ -13,7 +13,7 @@ use tracing::Level;
 
 use crate::logging::audit::acl_text;
 use crate::logging::audit_file::write_to_both;
-use crate::logging::line::{listed, shortened, Line, ITEMS_MAX};
+use crate::logging::line::{ITEMS_MAX, Line, listed, shortened};
 use crate::logging::rate_limit::RateLimited;
 
 /// The lines that a shard logs per [`INTERVAL`], for requests without an error and for the others. A flood of refused

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedlog_core::api::{
-    AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, ACL_ANY, ACL_MATCH,
+    ACL_ANY, ACL_MATCH, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
 };
 use seedlog_core::config::ClientListener;
 use seedlog_core::contract::{Audit, AuditEvent, Denial, Origin};
@@ -15,7 +15,7 @@ use seedlog_core::sasl::Mechanism;
 use tracing::Level;
 
 use crate::logging::audit_file;
-use crate::logging::line::{shortened, Line};
+use crate::logging::line::{Line, shortened};
 
 const WINDOW: Duration = Duration::from_secs(1);
 /// The most distinct lines of one kind that a shard logs in a [`WINDOW`].

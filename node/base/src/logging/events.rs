@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tracing::Level;
 
 use crate::config::settings::overridden;
-use crate::logging::line::{shortened, Line};
+use crate::logging::line::{Line, shortened};
 use crate::logging::transactions;
 
 /// A shard retries a full disk twice a second, and assumes free space until a write fails again. So free space counts
@@ -252,7 +252,9 @@ fn storage_text(shard: &str, note: &ShardEvent) -> Option<String> {
         ShardEvent::CannotWrite { dir } => format!(
             "{dir}: cannot write the segment files; the partition continues in the journal while that has space"
         ),
-        ShardEvent::CannotRemove { dir } => format!("{dir}: cannot remove obsolete files; retrying"),
+        ShardEvent::CannotRemove { dir } => {
+            format!("{dir}: cannot remove obsolete files; retrying")
+        }
         ShardEvent::CannotCompact { dir, why } => {
             format!("{dir}: compaction failed and will be retried: {why}")
         }
@@ -284,9 +286,13 @@ fn storage_text(shard: &str, note: &ShardEvent) -> Option<String> {
         ShardEvent::FaultyRange { file } => format!(
             "{file}: a range is unreadable or damaged; reads of it fail with KAFKA_STORAGE_ERROR"
         ),
-        ShardEvent::Repaired { file } => format!("{file}: repaired from other brokers, into a new file"),
+        ShardEvent::Repaired { file } => {
+            format!("{file}: repaired from other brokers, into a new file")
+        }
         ShardEvent::CannotRepair { dir, why } => cannot_repair(dir, why),
-        ShardEvent::DiskFull => format!("{shard}: the disk is full; writes are refused once the journal is full too"),
+        ShardEvent::DiskFull => {
+            format!("{shard}: the disk is full; writes are refused once the journal is full too")
+        }
         ShardEvent::DiskFullOver => {
             format!("{shard}: the disk has free space again; writes are accepted")
         }

@@ -8,7 +8,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_core::image::{Image, MemberRecord, PartitionsRecord, Topic};
 use tracing::Level;
 
-use crate::logging::line::{listed, Line, ITEMS_MAX};
+use crate::logging::line::{ITEMS_MAX, Line, listed};
 
 /// The most debug lines for one image. The metadata shard writes them, and must not miss its heartbeats.
 const DETAILS_MAX: usize = 1_000;

@@ -131,7 +131,7 @@ impl QuorumLog {
                 "controller_lost",
                 format!("no contact with a controller{because}"),
             )
-            .with("former", last.map(|it| it.0 .0))
+            .with("former", last.map(|it| it.0.0))
             .with("epoch", epoch);
         };
         let why = match reason {
@@ -147,7 +147,7 @@ impl QuorumLog {
         Line::event(Level::INFO, "controller_elected", text)
             .with("controller", leader.0)
             .with("epoch", epoch)
-            .with("former", last.map(|it| it.0 .0))
+            .with("former", last.map(|it| it.0.0))
             .with("after_ms", since.map(|it| seen.now.millis_since(it)))
     }
 

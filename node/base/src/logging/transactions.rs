@@ -3,7 +3,7 @@
 use seedlog_core::contract::TransactionEvent;
 use tracing::Level;
 
-use crate::logging::line::{shortened, Line};
+use crate::logging::line::{Line, shortened};
 
 fn about(id: &str, level: Level, event: &str, text: &str) -> Line {
     let id = shortened(id);

@@ -10,8 +10,8 @@ use std::os::unix::net::SocketAddr;
 
 use memmap2::MmapMut;
 use rustix::buffer::spare_capacity;
-use rustix::event::{epoll, poll, PollFd, PollFlags, Timespec};
-use rustix::fs::{fallocate, Advice, FallocateFlags, IFlags, OFlags};
+use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
+use rustix::fs::{Advice, FallocateFlags, IFlags, OFlags, fallocate};
 use rustix::io::{Errno, Result};
 use rustix::net::SendFlags;
 use rustix::process::{self, Pid, Signal};

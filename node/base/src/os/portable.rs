@@ -10,7 +10,7 @@ use std::os::unix::net::SocketAddr;
 use std::process::{Command, Stdio};
 
 use memmap2::MmapMut;
-use rustix::event::{poll, PollFd, PollFlags, Timespec};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::OFlags;
 use rustix::io::{Errno, Result};
 use rustix::net::SendFlags;

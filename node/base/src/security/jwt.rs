@@ -1,6 +1,6 @@
 //! Checks the signature, issuer and audience of a JSON Web Token. The core judges its times.
 
-use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use seedlog_core::contract::TokenClaims;
 use serde_json::Value;
 
@@ -79,7 +79,7 @@ pub fn accepted(claims: &Value, rules: &TokenRules) -> Result<TokenClaims, &'sta
         (Some(_), Value::Null) => {
             return Err(
                 "the token has no audience; see --oauth-audience-claim and --oauth-no-audience",
-            )
+            );
         }
         _ => return Err("the token is for another audience"),
     }

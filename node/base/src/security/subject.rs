@@ -4,7 +4,7 @@
 //! The crate `der` cannot do this job: it refuses string types and OIDs that Java accepts.
 
 use super::certificate;
-use super::der::{elements, first_element, Element};
+use super::der::{Element, elements, first_element};
 
 const OBJECT_IDENTIFIER: u8 = 0x06;
 const UTF8_STRING: u8 = 0x0c;

@@ -6,9 +6,9 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use super::errors::{KEY_TYPES, NEW_KEY};
-use crate::config::store::{provider, Store, StoreError};
+use crate::config::store::{Store, StoreError, provider};
 use crate::security::certificate;
-use crate::security::der::{elements, encoded, first_element, SEQUENCE};
+use crate::security::der::{SEQUENCE, elements, encoded, first_element};
 
 /// The tag of the optional public point in an EC private key (RFC 5915).
 const PUBLIC_POINT: u8 = 0xa1;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use rustls::pki_types::UnixTime;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    CertificateError, ClientConnection, Connection, ServerConfig, ServerConnection,
-    SupportedProtocolVersion, ALL_VERSIONS,
+    ALL_VERSIONS, CertificateError, ClientConnection, Connection, ServerConfig, ServerConnection,
+    SupportedProtocolVersion,
 };
 use seedlog_core::secret::Secret;
 
@@ -13,7 +13,7 @@ use super::chain::check_dates;
 use super::errors::describe;
 use super::identity;
 use super::verifier::Verifier;
-use crate::config::store::{provider, Passwords, Store};
+use crate::config::store::{Passwords, Store, provider};
 use crate::security::certificate;
 
 fn sample(name: &str) -> Store {

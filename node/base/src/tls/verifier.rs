@@ -12,27 +12,27 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_name, WantsClientCert};
+use rustls::client::{WantsClientCert, verify_server_name};
 use rustls::crypto::{
-    verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
-    WebPkiSupportedAlgorithms,
+    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
+    verify_tls13_signature_with_raw_key,
 };
 use rustls::pki_types::{
     CertificateDer, ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime,
 };
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::ParsedCertificate;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error,
     SignatureScheme,
 };
-use webpki::{anchor_from_trusted_cert, EndEntityCert, RawPublicKeyEntity, VerifiedPath};
+use webpki::{EndEntityCert, RawPublicKeyEntity, VerifiedPath, anchor_from_trusted_cert};
 use x509_parser::oid_registry::OID_X509_EXT_SUBJECT_ALT_NAME;
 use x509_parser::prelude::X509Certificate;
 
-use super::chain::{self, check_dates, Purpose};
-use super::errors::{of_webpki, Refusal};
-use crate::config::store::{provider, Store, StoreError};
+use super::chain::{self, Purpose, check_dates};
+use super::errors::{Refusal, of_webpki};
+use crate::config::store::{Store, StoreError, provider};
 use crate::security::certificate::{self, is_version_1};
 use crate::security::der::{elements, first_element};
 use crate::security::subject::has_common_name;

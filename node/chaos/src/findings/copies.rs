@@ -7,8 +7,8 @@ use seedlog_client::routing::Client;
 use seedlog_net::consumer::{Offsets, TopicPartition};
 
 use super::copy_causes::{self, Sink};
-use super::finding::{records, Finding};
-use super::side::{hash, quote, Entry, Place, Side};
+use super::finding::{Finding, records};
+use super::side::{Entry, Place, Side, hash, quote};
 use crate::error::ChaosError;
 use crate::history::History;
 use crate::kind::Kind;
@@ -23,8 +23,7 @@ const PLACES_MAX: usize = 100_000;
 const RANGES_MAX: usize = 200;
 /// The most lines of a query that a finding quotes.
 const QUOTED_MAX: usize = 3;
-const PRINT_ALL: &str =
-    "Let the query print a line for each input, also for those that are done. If the application \
+const PRINT_ALL: &str = "Let the query print a line for each input, also for those that are done. If the application \
                          deletes those, let a trigger copy each row to another table.";
 
 /// The inputs that existed when the faults ended.
@@ -288,7 +287,11 @@ impl Comparison {
                 "Mark a row as sent only after the broker has acknowledged its record, and send unmarked rows again.",
             ),
             (_, [false, is_query]) => {
-                let sink = if is_query { Sink::Database } else { Sink::Topic };
+                let sink = if is_query {
+                    Sink::Database
+                } else {
+                    Sink::Topic
+                };
                 let ranges = self.missing.ranges(&copy.input);
                 return copy_causes::missing(history, sink, count, ranges, summary);
             }
@@ -363,7 +366,9 @@ impl Comparison {
                 .for_each(|(key, it)| finding.add_offsets(&key, it));
             findings.push(finding);
         } else if self.inputs > 0 && self.are_queries[0] && self.unmatched > self.matched {
-            let summary = format!("most records of {output} have no line in {input}, so little of the copy was checked");
+            let summary = format!(
+                "most records of {output} have no line in {input}, so little of the copy was checked"
+            );
             findings.push(Finding::new(Kind::Copy, summary, PRINT_ALL));
         } else if self.inputs == 0 && self.unchecked.is_none() {
             let remedy = if self.are_queries[0] {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedlog_net::consumer::TopicPartition;
 
 use super::finding::{Cause, Finding, Seconds};
-use crate::history::{is_pause, is_refused_for_good, Activity, History, Name, Operation, Strike};
+use crate::history::{Activity, History, Name, Operation, Strike, is_pause, is_refused_for_good};
 use crate::kind::Kind;
 use crate::story::{Fault, ProcessFault};
 
@@ -160,8 +160,7 @@ fn trace_missing<'a>(
             && fetch.is_some_and(|fetch| fetch.origin.incarnation < it.origin.incarnation)
     };
     let is_sent = history.fetches.unsent(key, offsets.clone()).is_empty();
-    let from_the_start =
-        "Set auto.offset.reset=earliest, so that a group without an offset begins at the start. \
+    let from_the_start = "Set auto.offset.reset=earliest, so that a group without an offset begins at the start. \
                           Check that the application keeps working after an error.";
     let (evidence, remedy) = match commit.map(|it| (it, &it.operation)) {
         _ if !is_sent => ("No client was sent these records.", from_the_start),
@@ -171,8 +170,18 @@ fn trace_missing<'a>(
         ),
         Some((commit, Operation::Commit(group))) => {
             let lead = format!("Group {group} committed these offsets");
-            let remedies = if sink == Sink::Topic { &FOR_CONSUMER } else { &FOR_DATABASE };
-            return trace_committed(history, [fetch.unwrap_or(commit), commit], offsets.end, &lead, remedies);
+            let remedies = if sink == Sink::Topic {
+                &FOR_CONSUMER
+            } else {
+                &FOR_DATABASE
+            };
+            return trace_committed(
+                history,
+                [fetch.unwrap_or(commit), commit],
+                offsets.end,
+                &lead,
+                remedies,
+            );
         }
         _ => (
             "They were sent to a consumer, but no group has committed them.",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use seedlog_core::error_code::ErrorCode;
 
 use super::finding::{Cause, Finding, Level, Seconds};
-use crate::history::{is_pause, Strike, Timeline};
+use crate::history::{Strike, Timeline, is_pause};
 use crate::kind::Kind;
 use crate::story::{Fault, RequestFault};
 

@@ -10,7 +10,7 @@ use seedlog_client::routing::Client;
 use seedlog_client::topics::Isolation;
 use seedlog_net::consumer::{Offsets, TopicPartition};
 
-use super::finding::{records, Cause, Finding, Level, Seconds};
+use super::finding::{Cause, Finding, Level, Seconds, records};
 use crate::history::{Commits, Group, History, Name, Operation, Origin};
 use crate::kind::Kind;
 use crate::logs::Log;
@@ -80,8 +80,7 @@ pub fn skipped(client: &mut Client, history: &History) -> Result<Vec<Finding>, C
             .get(partition)
             .copied()
             .unwrap_or(0);
-        let remedy =
-            "Commit only the offsets of records that the consumer has returned and you have \
+        let remedy = "Commit only the offsets of records that the consumer has returned and you have \
                       processed. Look for a seek that runs at each assignment or after an error.";
         let (mut finding, mut count) = (
             Finding::new(Kind::Skipped, String::new(), remedy).of(&skip.origin),
@@ -166,14 +165,12 @@ fn stall(name: &str, group: &Group, lag: u64) -> Finding {
     if group.is_share {
         // Some offsets above the start of a queue may be done.
         let summary = format!("share group {name} has stopped with a lag of up to {lag}");
-        let remedy =
-            "Keep polling after an error, and acknowledge each record. A lost acknowledgement \
+        let remedy = "Keep polling after an error, and acknowledge each record. A lost acknowledgement \
                       leaves a lock, so --settle must exceed share.record.lock.duration.ms.";
         return Finding::new(Kind::Stall, summary, remedy);
     }
     let summary = format!("group {name} has stopped with a lag of {lag}");
-    let remedy =
-        "Keep polling after an error or a rebalance, or let the process exit so that it is \
+    let remedy = "Keep polling after an error or a rebalance, or let the process exit so that it is \
                   restarted. Commit the offset after the last processed record.";
     Finding::new(Kind::Stall, summary, remedy)
 }

@@ -20,7 +20,7 @@ use crate::history::History;
 use crate::scripts::Printed;
 use crate::story::{Expectation, Relation};
 pub use copies::Due;
-pub use finding::{records, Finding, Findings, Level, Seconds, Span};
+pub use finding::{Finding, Findings, Level, Seconds, Span, records};
 
 /// What the checks have to go by, apart from the logs.
 pub struct Evidence {

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_client::routing::Client;
 use seedlog_net::consumer::TopicPartition;
 
-use super::finding::{records, Cause, Finding, Findings};
-use super::side::{hash, quote, Entry, Place, Side};
+use super::finding::{Cause, Finding, Findings, records};
+use super::side::{Entry, Place, Side, hash, quote};
 use crate::error::ChaosError;
 use crate::history::{History, Operation};
 use crate::kind::Kind;

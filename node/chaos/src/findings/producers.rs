@@ -7,7 +7,7 @@ use seedlog_client::routing::Client;
 use seedlog_client::topics::Isolation;
 use seedlog_net::consumer::TopicPartition;
 
-use super::finding::{records, Cause, Finding, Level, Seconds};
+use super::finding::{Cause, Finding, Level, Seconds, records};
 use crate::history::{Activity, Fingerprint, History, Operation, Strike, TrackedBatch};
 use crate::kind::Kind;
 use crate::logs::Log;
@@ -163,13 +163,20 @@ fn finding(kind: Kind, batch: &TrackedBatch, count: u64, places: BTreeSet<(i32, 
             "Set enable.idempotence=true, so that the broker recognises a retry.",
         ),
         Kind::Resent => (
-            format!("{} written to {} again", records(count, ["was", "were"]), partition.topic),
+            format!(
+                "{} written to {} again",
+                records(count, ["was", "were"]),
+                partition.topic
+            ),
             "Its records were written in the end, and equal keys and values came as new records too.",
             "Leave retries to the producer: wait for its result, and do not send again after a timeout. \
              Ignore this if the repeat is meant.",
         ),
         _ => (
-            format!("{} sent to {partition}, but not written", records(count, ["was", "were"])),
+            format!(
+                "{} sent to {partition}, but not written",
+                records(count, ["was", "were"])
+            ),
             "No retry has succeeded.",
             "Allow retries, flush the producer before the program ends, and check the result of each send.",
         ),

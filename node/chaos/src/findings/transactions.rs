@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_client::error::{with_retries, ClientError};
+use seedlog_client::error::{ClientError, with_retries};
 use seedlog_client::routing::Client;
-use seedlog_client::transactions::{open_in, partitions, Producer};
+use seedlog_client::transactions::{Producer, open_in, partitions};
 
 use super::finding::{Cause, Finding};
 use crate::admin;

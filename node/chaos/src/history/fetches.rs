@@ -8,8 +8,8 @@ use bytes::Bytes;
 use seedlog_core::api::{FetchRequest, FetchResponse, ShareFetchResponse};
 use seedlog_core::batch::{BatchHeader, Marker};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::consumer::batches;
 use seedlog_net::consumer::TopicPartition;
+use seedlog_net::consumer::batches;
 
 use super::names::Partition;
 use super::offset_set::OffsetSet;

@@ -24,16 +24,16 @@ use seedlog_core::api::{Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
 use assignments::Assignments;
-pub use commits::{Commits, Group, FIRST_COMMIT};
+pub use commits::{Commits, FIRST_COMMIT, Group};
 pub use fetches::Fetches;
 pub use members::Members;
-pub use moments::{is_pause, is_refused_for_good, Moment};
+pub use moments::{Moment, is_pause, is_refused_for_good};
 pub use names::{Name, Names};
 use pending::Outcome;
 pub use pending::{Connection, PendingRequest, Setting};
-pub use produces::{parts, Fingerprint, Produces, TrackedBatch};
+pub use produces::{Fingerprint, Produces, TrackedBatch, parts};
 use timeline::ErrorResponse;
-pub use timeline::{push_bounded, Activity, Lane, Operation, Origin, Strike, Timeline};
+pub use timeline::{Activity, Lane, Operation, Origin, Strike, Timeline, push_bounded};
 pub use workload::Workload;
 
 #[derive(Clone, Debug, Default)]

@@ -11,7 +11,7 @@ use seedlog_core::group::embedded::CONSUMER;
 
 use super::pending::PendingRequest;
 use super::produces::parts;
-use super::timeline::{push_bounded, Origin, Timeline};
+use super::timeline::{Origin, Timeline, push_bounded};
 use crate::story::Requests;
 
 /// An instance that has begun no work after so long is a standby.

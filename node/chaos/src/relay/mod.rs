@@ -24,9 +24,9 @@ use seedlog_net::tap::{self, Header};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, oneshot, watch, Notify};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::spawn_local;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::history::{self, History, Lane, PendingRequest, Strike};
 use crate::refusals::Refusal;
@@ -34,7 +34,7 @@ use crate::story::{RequestFault, Requests};
 use owners::Owners;
 pub use producer_log::ProducerLog;
 pub use triggers::Fired;
-use triggers::{expects_response, RefusedBatches, Trigger, Triggers};
+use triggers::{RefusedBatches, Trigger, Triggers, expects_response};
 
 /// The most requests of one connection that wait for their responses.
 const IN_FLIGHT_MAX: usize = 32;

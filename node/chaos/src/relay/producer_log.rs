@@ -6,10 +6,10 @@ use std::path::Path;
 
 use seedlog_core::api::{ProduceRequest, Request, Response};
 use seedlog_core::batch::parse_header;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::findings::Seconds;
-use crate::history::{parts, History, PendingRequest};
+use crate::history::{History, PendingRequest, parts};
 
 #[derive(Debug)]
 pub struct ProducerLog {

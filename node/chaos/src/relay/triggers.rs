@@ -8,7 +8,7 @@ use seedlog_core::api::{Request, TopicRef};
 use seedlog_core::batch::parse_header;
 use tokio::sync::oneshot;
 
-use crate::history::{parts, PendingRequest};
+use crate::history::{PendingRequest, parts};
 use crate::refusals::Refusal;
 use crate::story::{Cue, Fault, Planned, RequestFault, Requests};
 

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write};
 
-use super::chart::{self, lane_name, Escaped};
+use super::chart::{self, Escaped, lane_name};
 use super::text;
 use super::verdict::Report;
 use crate::findings::Seconds;

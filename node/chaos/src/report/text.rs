@@ -6,7 +6,7 @@ use std::fmt::Write;
 use seedlog_base::logging::escape;
 
 use super::verdict::Report;
-use crate::findings::{records, Finding, Span};
+use crate::findings::{Finding, Span, records};
 
 /// The most findings of one kind that are printed.
 const FINDINGS_MAX: usize = 3;

@@ -17,8 +17,8 @@ use crate::error::ChaosError;
 use crate::options::Options;
 pub(crate) use cue::{Cue, Requests};
 pub(crate) use line::*;
-pub use parse::time;
 use parse::HEADER;
+pub use parse::time;
 pub(crate) use parse::{parse_fault, parse_lines};
 pub(crate) use seed::{Draws, Seeded};
 
@@ -156,14 +156,27 @@ impl Story {
                 Some("a query has that name")
             }
             Line::Query(name) if !is_query(name) => Some("give its command with --query"),
-            Line::Expect(it) if it.by == Field::Key && self.feeds().any(|feed| feed.topic == it.input && feed.keys.is_some()) => {
-                Some("the feed's records share their keys, so a repeat could hide a loss; compare them by value")
-            }
-            Line::Expect(_) if has_command && self.duration.is_none() && self.feeds().next().is_some() => Some(
-                "a feed goes on until the command ends, so its last records would be missing; add --up-to or --for",
-            ),
             Line::Expect(it)
-                if it.relation == Relation::Order && is_query(&it.input) && is_query(&it.output) =>
+                if it.by == Field::Key
+                    && self
+                        .feeds()
+                        .any(|feed| feed.topic == it.input && feed.keys.is_some()) =>
+            {
+                Some(
+                    "the feed's records share their keys, so a repeat could hide a loss; compare them by value",
+                )
+            }
+            Line::Expect(_)
+                if has_command && self.duration.is_none() && self.feeds().next().is_some() =>
+            {
+                Some(
+                    "a feed goes on until the command ends, so its last records would be missing; add --up-to or --for",
+                )
+            }
+            Line::Expect(it)
+                if it.relation == Relation::Order
+                    && is_query(&it.input)
+                    && is_query(&it.output) =>
             {
                 Some("the keys come from a topic, and both sides are queries")
             }

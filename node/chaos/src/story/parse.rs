@@ -6,8 +6,8 @@ use std::time::Duration;
 use seedlog_base::config::suggest::closest;
 use seedlog_base::config::units;
 use seedlog_client::topics::set_config;
-use seedlog_core::api::table::CORE_APIS;
 use seedlog_core::api::NewConfig;
+use seedlog_core::api::table::CORE_APIS;
 use seedlog_net::consumer::TopicPartition;
 
 use super::cue::{Cue, Requests};
@@ -328,7 +328,7 @@ fn expectation(words: &mut Words) -> Result<Expectation, String> {
             return Err(
                 "the records of a key need `by value` or `by header NAME` to tell them apart"
                     .into(),
-            )
+            );
         }
         "key" => Field::Key,
         "value" => Field::Value,

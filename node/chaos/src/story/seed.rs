@@ -5,14 +5,14 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use rand_chacha::rand_core::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use seedlog_core::api::table::{ApiRequest, FETCH, PRODUCE};
 use seedlog_core::api::{
     EndTxnRequest, InitProducerIdRequest, OffsetCommitRequest, TxnOffsetCommitRequest,
 };
 
-use super::line::{Planned, BROKERS};
+use super::line::{BROKERS, Planned};
 use super::parse::parse_fault;
 use crate::refusals::{self, Effect};
 

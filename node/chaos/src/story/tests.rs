@@ -9,8 +9,7 @@ use crate::refusals::{self, Effect};
 
 #[test]
 fn a_story_from_windows_reads_like_any_other() {
-    let plain =
-        "chaos 1\ntopic a#b partitions=3\nat 1.5s on commit 2 crash leader of a#b/1 for 300ms\n\
+    let plain = "chaos 1\ntopic a#b partitions=3\nat 1.5s on commit 2 crash leader of a#b/1 for 300ms\n\
                  feed a from my in.json\n";
     let typed = format!(
         "\u{feff}# A comment.\r\n\r\n{}",

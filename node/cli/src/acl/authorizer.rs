@@ -1,19 +1,19 @@
 //! `seedlog acl mode`, `enforce` and `super-users`: show and change the authorizer's configs.
 
 use seedlog_base::logging::escape;
-use seedlog_client::access::lockout::{check_super_users, Login};
-use seedlog_client::access::names::{principal_warning, Advice};
-use seedlog_client::access::{acls, acls_json, authorizer, users, Authorizer};
+use seedlog_client::access::lockout::{Login, check_super_users};
+use seedlog_client::access::names::{Advice, principal_warning};
+use seedlog_client::access::{Authorizer, acls, acls_json, authorizer, users};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{alter_configs, set_config};
 use seedlog_core::api::DescribedUser;
-use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, SUPER_USERS};
+use seedlog_core::image::{AUTHORIZER_MODE, AuthorizerMode, SUPER_USERS};
 use serde_json::json;
 
-use super::flags::{principal, warn, ADVICE};
+use super::flags::{ADVICE, principal, warn};
 use super::rows::print_acls;
 use crate::error::CommandError;
-use crate::output::{print_json, print_line, Output};
+use crate::output::{Output, print_json, print_line};
 use crate::user::{print_users, users_json};
 
 /// Parses the argument of `acl mode`.
@@ -144,7 +144,9 @@ pub fn enforce(
         check_replacement(client, &before, after, &users, force || !execute)?;
     }
     if output != Output::Json {
-        print_line("Until ACLs are enforced, any client can add users, superusers and ACLs. Check each of these.\n\nUsers:")?;
+        print_line(
+            "Until ACLs are enforced, any client can add users, superusers and ACLs. Check each of these.\n\nUsers:",
+        )?;
         print_users(&users, output)?;
         print_line("\nSuperusers now:")?;
         print_names(&before.super_users)?;

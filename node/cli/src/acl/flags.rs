@@ -127,7 +127,7 @@ impl AclFlags {
             (AclResourceType::Group, _, true) => &[Read],
             (AclResourceType::TransactionalId, true, _) => &[Write, Describe],
             _ => {
-                return Err("--group goes with --consumer, and --transactional-id with --producer")
+                return Err("--group goes with --consumer, and --transactional-id with --producer");
             }
         })
     }

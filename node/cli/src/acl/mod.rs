@@ -10,14 +10,14 @@ use clap::{Args, Subcommand};
 use seedlog_client::access::names::{acl_warnings, check_acls};
 use seedlog_client::access::{self, acls, acls_json, create_acls, delete_acls, users};
 use seedlog_client::error::ClientError;
-use seedlog_core::api::{AclBinding, AclFilter, AclPatternType, ACL_MATCH};
+use seedlog_core::api::{ACL_MATCH, AclBinding, AclFilter, AclPatternType};
 use seedlog_core::image::AuthorizerMode;
 use serde_json::json;
 
 use crate::error::CommandError;
-use crate::output::{print_json, print_line, Output};
+use crate::output::{Output, print_json, print_line};
 use crate::target::Target;
-use flags::{principal, warn, AclFlags, ADVICE};
+use flags::{ADVICE, AclFlags, principal, warn};
 use rows::print_acls;
 
 #[derive(Debug, Subcommand)]

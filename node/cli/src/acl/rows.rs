@@ -1,10 +1,10 @@
 //! Prints ACLs.
 
-use seedlog_client::access::{acl_row, acls_json, ACL_HEADINGS};
+use seedlog_client::access::{ACL_HEADINGS, acl_row, acls_json};
 use seedlog_core::api::*;
 
 use crate::error::CommandError;
-use crate::output::{print_json, print_rows, Output};
+use crate::output::{Output, print_json, print_rows};
 
 /// Prints one row for each ACL.
 pub fn print_acls(acls: &[AclBinding], output: Output) -> Result<(), CommandError> {

@@ -64,5 +64,7 @@ pub fn config(mechanism: Mechanism, user: &str, password: &str) -> String {
         _ => "scram.ScramLoginModule",
     };
     let [user, password] = [user, password].map(|it| it.replace('\\', "\\\\").replace('"', "\\\""));
-    format!("org.apache.kafka.common.security.{module} required username=\"{user}\" password=\"{password}\";")
+    format!(
+        "org.apache.kafka.common.security.{module} required username=\"{user}\" password=\"{password}\";"
+    )
 }

@@ -4,7 +4,7 @@
 
 use seedlog_base::config::units::plain;
 use seedlog_core::image::balancing::{AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_RATE};
-use seedlog_core::image::{broker_name_of, is_cluster_config, ThrottleKeys};
+use seedlog_core::image::{ThrottleKeys, broker_name_of, is_cluster_config};
 use seedlog_core::metadata::check_cluster_configs;
 
 use super::error::ArgumentError;

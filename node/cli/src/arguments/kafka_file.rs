@@ -8,11 +8,11 @@ use seedlog_base::config::suggest::closest;
 use super::error::ArgumentError;
 use super::kafka_cluster_configs;
 use super::kafka_keys::File;
-use super::kafka_listeners::{endpoints, is_loopback, items, Listeners};
-use super::kafka_security::{self, secure_peers, Protocol};
+use super::kafka_listeners::{Listeners, endpoints, is_loopback, items};
+use super::kafka_security::{self, Protocol, secure_peers};
 use super::kafka_unsafe::danger;
 use super::properties::{self, Property};
-use super::source::{settings, Key, Source};
+use super::source::{Key, Source, settings};
 
 /// Keys that identify a Kafka config file, whatever its name.
 const KAFKA_ONLY_KEYS: [&str; 6] = [
@@ -108,8 +108,7 @@ impl File<'_> {
             quorum.extend(items(&it.value).map(String::from));
             self.flag("voters", &it.value, it);
             if listeners.controller().is_none() {
-                let why =
-                    "every Seedlog node listens for its peers, and this file has no controller \
+                let why = "every Seedlog node listens for its peers, and this file has no controller \
                      listener; add --peer-listen HOST:PORT";
                 self.source.needs.push(("peer-listen", self.fault(it, why)));
             }
@@ -253,8 +252,7 @@ mod tests {
                     listeners=PLAINTEXT://:7000,RAFT://:7001\nadvertised.listeners=PLAINTEXT://shop:7000\n\
                     listener.security.protocol.map=RAFT:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL\n\
                     security.inter.broker.protocol=PLAINTEXT\nauthorizer.class.name=\nnum.partitions=2";
-        let wanted =
-            "node-id=4 data=/d controller-only=false listen=0.0.0.0:7000 advertise=shop:7000 \
+        let wanted = "node-id=4 data=/d controller-only=false listen=0.0.0.0:7000 advertise=shop:7000 \
                       peer-listen=localhost:7001 num.partitions=2";
         assert_eq!(flags(text), wanted);
     }
@@ -358,7 +356,11 @@ mod tests {
             "listeners=CONTROLLER://a:1\nlistener.security.protocol.map=controller:sasl_ssl\nssl.keystore.location=k",
         ] {
             let flags = flags(text);
-            assert!(flags.starts_with("peer-tls=required ") && flags.ends_with("needs cluster-key-file"), "{flags}");
+            assert!(
+                flags.starts_with("peer-tls=required ")
+                    && flags.ends_with("needs cluster-key-file"),
+                "{flags}"
+            );
         }
         assert_eq!(
             flags("security.inter.broker.protocol=SASL_PLAINTEXT"),
@@ -376,22 +378,45 @@ mod tests {
             ("listener.name.b.ssl.client.auth=requested", "two listeners"),
             ("listener.name.b.ssl.keystore.location=a&insecure", "'&'"),
             ("listener.name.typo.ssl.client.auth=required", "no listener"),
-            ("listener.name.b.connections.max.reauth.ms=1", "remove its prefix"),
-            ("listener.name.b.sasl.oauthbearer.expected.issuer=b", "the same"),
+            (
+                "listener.name.b.connections.max.reauth.ms=1",
+                "remove its prefix",
+            ),
+            (
+                "listener.name.b.sasl.oauthbearer.expected.issuer=b",
+                "the same",
+            ),
             ("sasl.oauthbearer.expected.audience=a,b", "one audience"),
-            ("sasl.oauthbearer.jwks.endpoint.url=https://a:hunter2@i/", "https://HOST"),
+            (
+                "sasl.oauthbearer.jwks.endpoint.url=https://a:hunter2@i/",
+                "https://HOST",
+            ),
             ("sasl.enabled.mechanisms=,", "needs sasl.enabled"),
             ("sasl.enabled.mechanisms=PLAIN,GSSAPI", "no Kerberos"),
             ("sasl.kerberos.service.name=kafka", "no Kerberos"),
-            ("sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_a=hunter2;", "user set"),
-            ("sasl.jaas.config=Ldap required password=hunter2;", "no login modules"),
+            (
+                "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_a=hunter2;",
+                "user set",
+            ),
+            (
+                "sasl.jaas.config=Ldap required password=hunter2;",
+                "no login modules",
+            ),
             ("sasl.server.callback.handler.class=Own", "no Java classes"),
-            ("authorizer.class.name=StandardAuthorizer", "--bootstrap-user"),
+            (
+                "authorizer.class.name=StandardAuthorizer",
+                "--bootstrap-user",
+            ),
             ("super.users=User:a", "--super-user"),
             ("allow.everyone.if.no.acl.found=true", "acl mode log"),
         ] {
-            let message = read("f", &format!("{text}\n{line}")).expect_err(line).to_string();
-            assert!(message.contains(advice) && !message.contains("hunter2"), "{message}");
+            let message = read("f", &format!("{text}\n{line}"))
+                .expect_err(line)
+                .to_string();
+            assert!(
+                message.contains(advice) && !message.contains("hunter2"),
+                "{message}"
+            );
         }
     }
 

@@ -4,11 +4,10 @@ use seedlog_core::image::broker_name_of;
 use seedlog_core::metadata::check_cluster_configs;
 
 use super::kafka_file::read;
-use super::source::{settings, Key, Source};
+use super::source::{Key, Source, settings};
 
 /// These listeners use every key for TLS and for tokens.
-const BASE: &str =
-    "listeners=SASL_SSL://a:1,SSL://a:2,CONTROLLER://a:3\nssl.client.auth=required\n\
+const BASE: &str = "listeners=SASL_SSL://a:1,SSL://a:2,CONTROLLER://a:3\nssl.client.auth=required\n\
                     sasl.enabled.mechanisms=OAUTHBEARER\n";
 
 /// Each key with its section and a value.
@@ -35,7 +34,7 @@ fn fate(key: &str, value: &str) -> &'static str {
     let source = match read("f", &format!("{BASE}{key}={value}")) {
         Ok(source) => source,
         Err(error) if error.to_string().contains(&format!("f, line 4: {key}: ")) => {
-            return "refused"
+            return "refused";
         }
         Err(error) => panic!("{key}: {error}"),
     };

@@ -9,7 +9,7 @@ use seedlog_core::secret::Secret;
 
 use super::error::ArgumentError;
 use super::kafka_keys::File;
-use super::kafka_listeners::{items, Endpoint, Listeners};
+use super::kafka_listeners::{Endpoint, Listeners, items};
 use super::kafka_unsafe::NO_KERBEROS;
 use super::properties::Property;
 use super::source::ListenerRule;
@@ -299,10 +299,10 @@ impl Translation<'_, '_> {
                 {
                     return Err(self
                         .file
-                        .fault(it, "expected https://HOST/PATH or file:PATH"))
+                        .fault(it, "expected https://HOST/PATH or file:PATH"));
                 }
                 ("oauth-audience", _) if it.value.contains(',') => {
-                    return Err(self.file.fault(it, "Seedlog takes one audience"))
+                    return Err(self.file.fault(it, "Seedlog takes one audience"));
                 }
                 _ => self.file.flag(flag, &it.value, it),
             }

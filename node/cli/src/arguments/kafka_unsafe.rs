@@ -114,7 +114,9 @@ fn security_danger(key: &str, value: &str) -> Option<&'static str> {
         }
         _ if name.contains("kerberos") => NO_KERBEROS,
         _ if name.ends_with(".class") => "Seedlog runs no Java classes",
-        _ if settings().contains(&name) => "this setting applies to all listeners; remove its prefix",
+        _ if settings().contains(&name) => {
+            "this setting applies to all listeners; remove its prefix"
+        }
         _ => "Seedlog does not have this security setting, or no listener of this file uses it",
     })
 }

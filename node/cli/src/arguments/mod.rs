@@ -35,7 +35,7 @@ use seedlog_core::secret::Secret;
 use error::{ArgumentError, PathError};
 pub use kafka_security::TLS_PASSWORDS;
 use profiles::Profiles;
-use source::{flag, flags, Entry, Key, ListenerRule, Source, CONFIG};
+use source::{CONFIG, Entry, Key, ListenerRule, Source, flag, flags};
 use variables::Environment;
 pub use variables::{environment, overriding_default_profile};
 
@@ -248,7 +248,7 @@ impl Arguments {
                     return Err(ArgumentError::invalid(
                         &other.origin,
                         "SEEDLOG_PROFILE is set too; unset one of them",
-                    ))
+                    ));
                 }
                 None => Some(name.into()),
             },
@@ -316,7 +316,7 @@ impl Arguments {
         for Entry { key, value, origin } in source.entries.into_iter().rev() {
             let words = match &key {
                 _ if self.origins.contains_key(&key) || (has_retention && is_retention(&key)) => {
-                    continue
+                    continue;
                 }
                 Key::Setting(name) if takes_settings => vec![format!("--{CONFIG}={name}={value}")],
                 Key::Setting(_) => continue,

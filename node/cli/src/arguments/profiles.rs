@@ -30,7 +30,9 @@ pub fn name(text: &str) -> Result<String, &'static str> {
     {
         Ok(text.into())
     } else {
-        Err("a profile's name has up to 100 ASCII letters, digits, '.', '_' or '-', and begins with a letter or digit")
+        Err(
+            "a profile's name has up to 100 ASCII letters, digits, '.', '_' or '-', and begins with a letter or digit",
+        )
     }
 }
 

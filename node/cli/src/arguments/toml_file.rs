@@ -7,7 +7,7 @@ use seedlog_base::config::suggest::closest;
 use toml::{Table, Value};
 
 use super::error::ArgumentError;
-use super::source::{flags, settings, Key, Source};
+use super::source::{Key, Source, flags, settings};
 
 const SETTINGS: &str = "settings";
 

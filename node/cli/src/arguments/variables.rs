@@ -9,7 +9,7 @@ use clap::Command;
 use seedlog_base::config::suggest::closest;
 
 use super::error::ArgumentError;
-use super::source::{flags, settings, Key, Source, CONFIG};
+use super::source::{CONFIG, Key, Source, flags, settings};
 
 const PREFIX: &str = "SEEDLOG_";
 /// The variables of clients, each with its flag. The last one that is set for a flag counts.

@@ -12,7 +12,7 @@ use clap::Args;
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use seedlog_client::records::produce_request;
 
-use super::load::{WriteFlags, PARTITIONS};
+use super::load::{PARTITIONS, WriteFlags};
 use super::report::Report;
 use crate::error::CommandError;
 use crate::output::{print_line, progress};

@@ -10,15 +10,15 @@ use clap::Args;
 use seedlog_base::logging::writer::Style;
 use seedlog_base::random::{self, RandomError};
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
-use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use seedlog_client::error::{ClientError, ClientErrorKind, check_code, with_retries};
 use seedlog_client::records::{base_offset, fetch_request};
 use seedlog_client::response;
 use seedlog_client::topics::{
-    create_topic, describe_partitions, describe_topic, offsets, topic_ref, Isolation, EARLIEST,
-    LATEST,
+    EARLIEST, Isolation, LATEST, create_topic, describe_partitions, describe_topic, offsets,
+    topic_ref,
 };
 use seedlog_core::api::*;
-use seedlog_core::batch::{verify, BatchHeader};
+use seedlog_core::batch::{BatchHeader, verify};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Producer, Record};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use seedlog_base::logging::writer::Style;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::histogram;
 use crate::error::CommandError;

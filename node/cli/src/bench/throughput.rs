@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use bytesize::ByteSize;
 use clap::Args;
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::error::{with_retries, ClientError};
+use seedlog_client::error::{ClientError, with_retries};
 use seedlog_client::records::produce_request;
 
-use super::load::{size, BenchFlags, Leader, WriteFlags, PARTITIONS};
+use super::load::{BenchFlags, Leader, PARTITIONS, WriteFlags, size};
 use super::report::Report;
 use crate::advice::with_advice;
 use crate::error::CommandError;
@@ -151,7 +151,7 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
                         done[index].fetch_add(1, Relaxed);
                     }
                     Err(failure) if failure.is_unreachable() || failure.retry_for.is_zero() => {
-                        return Err(failure)
+                        return Err(failure);
                     }
                     Err(failure) => {
                         has_failed.store(true, Relaxed);

@@ -13,13 +13,13 @@ use seedlog_client::topics::{
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::balancing::DECOMMISSIONING;
-use seedlog_core::image::{ThrottleKeys, SUPER_USERS};
+use seedlog_core::image::{SUPER_USERS, ThrottleKeys};
 use serde_json::json;
 
 use super::model::cluster_config;
 use crate::acl::authorizer::check_super_users_config;
 use crate::error::CommandError;
-use crate::output::{print_json, print_rows, Output};
+use crate::output::{Output, print_json, print_rows};
 
 #[derive(Debug, Subcommand)]
 pub enum Config {
@@ -126,7 +126,9 @@ fn warn_of_unset(
                 ));
             }
         } else if cluster_config(client, name)?.is_none() {
-            report_error(&format!("warning: {name} is not set for the cluster; `seedlog cluster config get` shows what is"));
+            report_error(&format!(
+                "warning: {name} is not set for the cluster; `seedlog cluster config get` shows what is"
+            ));
         }
     }
     Ok(())

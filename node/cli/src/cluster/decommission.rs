@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::Args;
-use seedlog_client::cluster::{self, address_of, Partitions};
-use seedlog_client::error::{with_retries, ClientError};
+use seedlog_client::cluster::{self, Partitions, address_of};
+use seedlog_client::error::{ClientError, with_retries};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{alter_configs, alter_resource, set_config, validate_resource};
 use seedlog_core::api::*;
@@ -15,11 +15,11 @@ use seedlog_core::image::balancing::{DECOMMISSIONING, REBALANCE_RATE};
 use serde_json::json;
 
 use super::model::{self, rate};
-use super::obstacles::{awaited_broker, of_drain, Obstacles};
+use super::obstacles::{Obstacles, awaited_broker, of_drain};
 use super::rebalance::delete;
 use crate::confirmation::confirm;
 use crate::error::CommandError;
-use crate::output::{bar_of, ids, Output};
+use crate::output::{Output, bar_of, ids};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -65,7 +65,9 @@ pub fn decommission(
         && io::stdin().is_terminal()
         && io::stderr().is_terminal()
     {
-        let question = format!("Node {id} loses its replicas, and its data directory can never join again. Type its id to go on: ");
+        let question = format!(
+            "Node {id} loses its replicas, and its data directory can never join again. Type its id to go on: "
+        );
         confirm(&question, &id.to_string())?;
     }
     let mark = vec![set_config(DECOMMISSIONING, true)];

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_base::logging::quorum::NO_CONTROLLER;
-use seedlog_client::cluster::{self, is_unreadable, Partitions, CHUNK_SIZE};
+use seedlog_client::cluster::{self, CHUNK_SIZE, Partitions, is_unreadable};
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::queues;
 use seedlog_client::routing::Client;
@@ -14,7 +14,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_net::consumer::Offsets;
 
-use super::status::{troubles, Unhealthy};
+use super::status::{Unhealthy, troubles};
 use crate::error::CommandError;
 
 /// A voter counts as down if the controller has not heard it for this long.

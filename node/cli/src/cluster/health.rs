@@ -12,11 +12,11 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::{ClientError, ClientErrorKind, ConnectionError};
 use seedlog_client::groups::LARGE_LAG;
 use seedlog_client::routing::Client;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::findings::{self, Finding, Kind};
 use crate::error::CommandError;
-use crate::output::{print_json, print_line, Output};
+use crate::output::{Output, print_json, print_line};
 use crate::target::Target;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

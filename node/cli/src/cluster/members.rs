@@ -4,11 +4,11 @@ use seedlog_base::logging::escape;
 use seedlog_client::cluster;
 use seedlog_client::routing::Client;
 use seedlog_core::api::DescribedBroker;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::model;
 use crate::error::CommandError;
-use crate::output::{or_dash, print_json, print_line, print_table, Output};
+use crate::output::{Output, or_dash, print_json, print_line, print_table};
 
 struct Member<'a> {
     id: i32,

@@ -15,7 +15,7 @@ mod why;
 
 use clap::{Args, Subcommand};
 use seedlog_client::cluster::{Selector, TIMEOUT_MS};
-use seedlog_client::error::{check_code, ClientError};
+use seedlog_client::error::{ClientError, check_code};
 use seedlog_client::routing::Client;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;

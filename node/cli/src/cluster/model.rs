@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytesize::ByteSize;
 use seedlog_client::call;
 use seedlog_client::cluster::{self, Disk, Partitions, TopicPartition};
-use seedlog_client::error::{with_retries, ClientError};
+use seedlog_client::error::{ClientError, with_retries};
 use seedlog_client::routing::Client;
 use seedlog_core::api::*;
 use seedlog_core::balance::{Broker, BrokerState, Partition, Planner};

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::cluster::{self, Partitions, Selector, TopicPartition, CHUNK_SIZE};
-use seedlog_client::error::{check_code, with_retries, ClientError};
-use seedlog_client::reassign::{request_elections, request_moves, Moves};
+use seedlog_client::cluster::{self, CHUNK_SIZE, Partitions, Selector, TopicPartition};
+use seedlog_client::error::{ClientError, check_code, with_retries};
+use seedlog_client::reassign::{Moves, request_elections, request_moves};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::alter_configs;
 use seedlog_core::api::*;
@@ -18,9 +18,9 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::ThrottleKeys;
 use serde_json::json;
 
-use super::model::{self, rate, Model};
+use super::model::{self, Model, rate};
 use crate::error::CommandError;
-use crate::output::{ids, print_json, print_line, Output};
+use crate::output::{Output, ids, print_json, print_line};
 
 const NO_ELECTION: &str = "no election is needed";
 /// The interval at which `--wait` polls.
@@ -351,7 +351,7 @@ fn prefer_longest(
             )));
         }
         if targets.contains_key(key) {
-            let (first, longest) = (ends[0].0 .0, longest.0);
+            let (first, longest) = (ends[0].0.0, longest.0);
             if first != longest {
                 return Err(CommandError::failed(format!(
                     "{key} is being reassigned, so broker {first} would be elected although \

@@ -9,7 +9,7 @@ use seedlog_base::config::units;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::{self, Disk, Partitions, TopicPartition};
 use seedlog_client::error::{check_code, with_retries};
-use seedlog_client::reassign::{request_elections, request_moves, Moves};
+use seedlog_client::reassign::{Moves, request_elections, request_moves};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{alter_configs, set_config};
 use seedlog_core::api::{ConfigChange, ELECTION_PREFERRED, OPERATION_DELETE};
@@ -17,13 +17,13 @@ use seedlog_core::balance::{Broker, BrokerState, Load};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::model::{self, rate, Model};
-use super::obstacles::{awaited_broker, Obstacles};
+use super::model::{self, Model, rate};
+use super::obstacles::{Obstacles, awaited_broker};
 use super::reassign;
 use crate::error::CommandError;
-use crate::output::{bar_of, ids, json_ids, print_json, print_line, print_table, Output};
+use crate::output::{Output, bar_of, ids, json_ids, print_json, print_line, print_table};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A terminal shows this many moves. A pipe gets all.
@@ -143,7 +143,10 @@ fn warn_of_missing_racks(brokers: &[Broker]) {
         .filter(|it| it.state == BrokerState::Up && it.rack.is_none());
     let without = Vec::from_iter(without.map(|it| it.node));
     if !without.is_empty() && brokers.iter().any(|it| it.rack.is_some()) {
-        report_error(&format!("warning: no replica is moved for the sake of racks while these brokers have no --rack: {}", ids(&without)));
+        report_error(&format!(
+            "warning: no replica is moved for the sake of racks while these brokers have no --rack: {}",
+            ids(&without)
+        ));
     }
 }
 

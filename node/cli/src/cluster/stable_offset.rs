@@ -6,11 +6,11 @@ use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_client::transactions::{age_ms, open_in};
 use seedlog_core::api::ActiveProducer;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::txn::describe::progress;
-use crate::txn::hanging::{judge, Verdict};
+use crate::txn::hanging::{Verdict, judge};
 
 /// The oldest open transaction of a partition.
 pub struct OldestTransaction {
@@ -40,7 +40,11 @@ impl OldestTransaction {
         );
         let who = match &self.verdict {
             Ok(Verdict::Coordinated(it)) => {
-                format!("transactional id {}  {}", escape::name(&it.transactional_id), progress(it))
+                format!(
+                    "transactional id {}  {}",
+                    escape::name(&it.transactional_id),
+                    progress(it)
+                )
             }
             Ok(_) => format!(
                 "a hanging transaction, which no coordinator knows; run `seedlog txn abort --topic {} --partition {} \

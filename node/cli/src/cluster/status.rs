@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::{self, Partitions, ReassignmentTarget, TopicPartition};
 use seedlog_client::routing::Client;
-use seedlog_client::trouble::{self, Loss, KINDS};
+use seedlog_client::trouble::{self, KINDS, Loss};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::FEATURE;
 use seedlog_core::metadata::DATA_LOSS;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::error::CommandError;
-use crate::output::{ids, json_ids, print_json, print_line, Output};
+use crate::output::{Output, ids, json_ids, print_json, print_line};
 
 /// On a terminal, a list of partitions has at most this many.
 const SHOWN_MAX: usize = 20;
@@ -70,7 +70,7 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), CommandError> {
         match cluster::quorum(client).and_then(|it| Ok((it, cluster::targets(client)?))) {
             Ok((quorum, targets)) => (Some(quorum), targets, Ok(())),
             Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
-                return Err(error.into())
+                return Err(error.into());
             }
             Err(error) => (None, BTreeMap::new(), Err(error.into())),
         };

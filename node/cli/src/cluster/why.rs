@@ -7,13 +7,13 @@ use seedlog_client::routing::Client;
 use seedlog_client::trouble::without_leader;
 use seedlog_core::api::DescribedPartition;
 use seedlog_core::ids::NodeId;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::stable_offset::OldestTransaction;
 use super::status::{partition_json, partition_line};
 use crate::advice::with_advice;
 use crate::error::CommandError;
-use crate::output::{print_json, print_line, Output};
+use crate::output::{Output, print_json, print_line};
 
 /// The reason why a replica's status is unknown.
 #[derive(Debug, thiserror::Error)]

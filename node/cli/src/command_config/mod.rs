@@ -49,7 +49,7 @@ pub fn of_keys(all: &Properties) -> Result<CommandConfig, String> {
             .keys()
             .any(|it| it.starts_with("sasl.") || it.starts_with("ssl.")) =>
         {
-            return Err("the file has sasl.* or ssl.* keys, but no security.protocol".into())
+            return Err("the file has sasl.* or ssl.* keys, but no security.protocol".into());
         }
         None | Some("PLAINTEXT") => (false, false),
         Some("SSL") => (true, false),
@@ -58,7 +58,7 @@ pub fn of_keys(all: &Properties) -> Result<CommandConfig, String> {
         Some(_) => {
             return Err(
                 "security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL".into(),
-            )
+            );
         }
     };
     let login = has_login.then(|| login(all)).transpose()?;
@@ -111,8 +111,15 @@ mod tests {
             "sasl.jaas.config=M required password='p; =\"\\\\'' username='al' ;",
             "sasl.username=al\nsasl.password=p; =\"'",
         ] {
-            let login = parse(&format!("{SASL}{keys}")).expect(keys).security.login.expect(keys);
-            assert_eq!((&login.user[..], login.secret.expose()), ("al", &b"p; =\"'"[..]));
+            let login = parse(&format!("{SASL}{keys}"))
+                .expect(keys)
+                .security
+                .login
+                .expect(keys);
+            assert_eq!(
+                (&login.user[..], login.secret.expose()),
+                ("al", &b"p; =\"'"[..])
+            );
         }
     }
 

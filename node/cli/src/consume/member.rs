@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use seedlog_base::logging::writer::report_error;
 use seedlog_base::random::{self, RandomError};
-use seedlog_client::error::{check_code, with_retries, ClientError};
+use seedlog_client::error::{ClientError, check_code, with_retries};
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{check_topic_id, describe_topic, isolated_offsets, Isolation, LATEST};
+use seedlog_client::topics::{Isolation, LATEST, check_topic_id, describe_topic, isolated_offsets};
 use seedlog_client::{clock, groups, response};
 use seedlog_core::api::*;
-use seedlog_net::consumer::{is_fenced, Consumer, Member, Subscription, TopicPartition};
+use seedlog_net::consumer::{Consumer, Member, Subscription, TopicPartition, is_fenced};
 
 use crate::advice::with_advice;
 

@@ -13,16 +13,16 @@ use std::time::{Duration, Instant};
 use std::{mem, slice, thread};
 
 use indicatif::ProgressBar;
-use rustix::fs::{fstat, FileType};
+use rustix::fs::{FileType, fstat};
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::error::{check_code, with_retries, ClientError};
+use seedlog_client::error::{ClientError, check_code, with_retries};
 use seedlog_client::filter::Filter;
-use seedlog_client::records::{fetch_topics_request, READ_LIMITS};
+use seedlog_client::records::{READ_LIMITS, fetch_topics_request};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    check_topic_id, describe_partitions, describe_topic, offsets, EARLIEST,
+    EARLIEST, check_topic_id, describe_partitions, describe_topic, offsets,
 };
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -41,7 +41,7 @@ use member::GroupMember;
 pub use options::Consume;
 #[cfg(test)]
 use reader::report_error;
-use reader::{check_output_open, unreadable, watch_signals, Printed, Reader, IDLE};
+use reader::{IDLE, Printed, Reader, check_output_open, unreadable, watch_signals};
 
 /// The interval at which the consumer checks for added partitions.
 const METADATA_REFRESH: Duration = Duration::from_secs(30);
@@ -84,10 +84,10 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
     let names = names::expand(client, &options.topics)?;
     match (&options.group, &options.queue) {
         (Some(_), _) if names.len() > 1 => {
-            return Err(CommandError::Flags("--group takes one topic"))
+            return Err(CommandError::Flags("--group takes one topic"));
         }
         (_, Some(_)) if names.len() > 1 => {
-            return Err(CommandError::Flags("--queue takes one topic"))
+            return Err(CommandError::Flags("--queue takes one topic"));
         }
         _ => {}
     }
@@ -115,7 +115,7 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
             return consume_as_member(client, group, reader, &mut printed);
         }
         (_, Some(group), [(reader, topic)]) => {
-            return worker::work(client, group, reader, topic, &mut printed)
+            return worker::work(client, group, reader, topic, &mut printed);
         }
         _ => {}
     }
@@ -324,8 +324,9 @@ fn skip_to(
 ) -> Result<(), CommandError> {
     let wanted = next.get(&index).copied().unwrap_or(0);
     let Some(start) = start.filter(|start| *start > wanted) else {
-        let text =
-            format!("{topic}/{index}: cannot continue at offset {wanted}, which is beyond the end of the log");
+        let text = format!(
+            "{topic}/{index}: cannot continue at offset {wanted}, which is beyond the end of the log"
+        );
         return Err(CommandError::failed(text));
     };
     let last = start - 1;

@@ -8,7 +8,7 @@ use seedlog_client::position::Position;
 use seedlog_client::records::isolation;
 use seedlog_client::topics::Isolation;
 
-use crate::record_text::{separator, Format, Printer};
+use crate::record_text::{Format, Printer, separator};
 use crate::schema::RegistryFlags;
 use crate::target::Target;
 use crate::topic::names;

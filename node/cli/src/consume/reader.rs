@@ -5,13 +5,13 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use rustix::event::{poll, PollFd, PollFlags, Timespec};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{describe_partitions, isolated_offsets, LATEST};
+use seedlog_client::topics::{LATEST, describe_partitions, isolated_offsets};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::ReadError;

@@ -1,18 +1,18 @@
 //! The membership of `seedlog consume --queue` in its share group, and the acknowledgements of what it has fetched.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc::{channel, RecvTimeoutError, Sender};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use seedlog_client::error::{check_response, with_retries, ClientError};
+use seedlog_client::error::{ClientError, check_response, with_retries};
 use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::security::Security;
 use seedlog_client::topics::check_topic_id;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
-use seedlog_net::consumer::{is_fenced, Outcomes, Worker};
+use seedlog_net::consumer::{Outcomes, Worker, is_fenced};
 
 /// The longest time between two renewals. A lock ends with its connection, and a broker closes an idle one.
 const RENEWAL_MAX: Duration = Duration::from_secs(10);

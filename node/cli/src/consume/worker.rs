@@ -10,18 +10,18 @@ use std::time::{Duration, Instant};
 
 use seedlog_base::logging::writer::report_error;
 use seedlog_base::random;
-use seedlog_client::error::{check_code, ClientError, Retries};
+use seedlog_client::error::{ClientError, Retries, check_code};
 use seedlog_client::records::READ_LIMITS;
 use seedlog_client::routing::Client;
 use seedlog_client::{groups, queues, response};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_net::consumer::{read_acquired, Offsets, Outcomes, TopicPartition, Worker};
+use seedlog_net::consumer::{Offsets, Outcomes, TopicPartition, Worker, read_acquired};
 use seedlog_net::records::Record;
 
 use super::exec::{self, Job};
-use super::reader::{check_output_open, unreadable, watch_signals, Printed, Reader, IDLE};
+use super::reader::{IDLE, Printed, Reader, check_output_open, unreadable, watch_signals};
 use super::share_member::{Locks, ShareMember};
 use crate::advice::with_advice;
 use crate::error::CommandError;

@@ -157,13 +157,33 @@ impl FileSystem {
 
 fn options(mount: &Mount) -> Finding {
     let hurting = [
-        ("ro", true, "The file system is read-only. If it was mounted read-write, look for errors in the kernel's log."),
+        (
+            "ro",
+            true,
+            "The file system is read-only. If it was mounted read-write, look for errors in the kernel's log.",
+        ),
         ("nobarrier", true, NO_FLUSH),
         ("barrier=0", true, NO_FLUSH),
-        ("volatile", true, "Syncs do nothing, so a power cut loses acknowledged records. Mount a volume here."),
-        ("fsync=volatile", true, "Syncs do nothing, so a power cut loses acknowledged records. Mount a volume here."),
-        ("data=journal", false, "The file system writes every byte twice. Mount it with data=ordered."),
-        ("sync", false, "Every write to a segment waits for the disk. Mount it without sync."),
+        (
+            "volatile",
+            true,
+            "Syncs do nothing, so a power cut loses acknowledged records. Mount a volume here.",
+        ),
+        (
+            "fsync=volatile",
+            true,
+            "Syncs do nothing, so a power cut loses acknowledged records. Mount a volume here.",
+        ),
+        (
+            "data=journal",
+            false,
+            "The file system writes every byte twice. Mount it with data=ordered.",
+        ),
+        (
+            "sync",
+            false,
+            "Every write to a segment waits for the disk. Mount it without sync.",
+        ),
     ];
     match hurting.into_iter().find(|it| mount.has(&[it.0])) {
         Some((option, is_problem, advice)) => Finding::new("mount options", option)
@@ -173,8 +193,7 @@ fn options(mount: &Mount) -> Finding {
     }
 }
 
-const NO_FLUSH: &str =
-    "A sync does not flush the disk's cache, so a power cut can lose acknowledged records. Mount it without this option.";
+const NO_FLUSH: &str = "A sync does not flush the disk's cache, so a power cut can lose acknowledged records. Mount it without this option.";
 
 #[cfg(test)]
 mod tests {

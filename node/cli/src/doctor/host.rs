@@ -4,12 +4,12 @@
 use std::fs;
 
 use bytesize::ByteSize;
-use rustix::process::{getrlimit, Resource};
+use rustix::process::{Resource, getrlimit};
 use seedlog_base::config::settings::BrokerSettings;
 use seedlog_base::{memory, os};
 use seedlog_disk::syncs::reports_errors;
 use seedlog_server::broker::default_shards;
-use seedlog_server::descriptors::{raise_open_files, Descriptors};
+use seedlog_server::descriptors::{Descriptors, raise_open_files};
 
 use super::finding::Finding;
 

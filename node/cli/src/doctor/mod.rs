@@ -15,7 +15,7 @@ use seedlog_base::logging::escape;
 use serde_json::json;
 
 use crate::error::CommandError;
-use crate::output::{print_json, print_line, Output, OutputFlags};
+use crate::output::{Output, OutputFlags, print_json, print_line};
 use finding::{Finding, Verdict};
 
 #[derive(Args, Debug)]

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rustix::process::{getrlimit, Resource};
+use rustix::process::{Resource, getrlimit};
 use seedlog_base::{os, random};
 use seedlog_disk::handle::{Handle, IoFailure, WriteBuffer};
 use seedlog_disk::huge_pages::ALIGNED;
@@ -41,7 +41,7 @@ pub fn examine(dir: &Path, free_bytes: u64) -> Vec<Finding> {
     let not_measured = |why: String| Finding::new("sync latency", format!("not measured: {why}"));
     if free_bytes < FREE_BYTES_MIN {
         return vec![
-            not_measured("the disk is nearly full".into()).warning_if(true, "Free some space.")
+            not_measured("the disk is nearly full".into()).warning_if(true, "Free some space."),
         ];
     }
     // A write beyond this limit would end the process with SIGXFSZ.
@@ -49,8 +49,10 @@ pub fn examine(dir: &Path, free_bytes: u64) -> Vec<Finding> {
         .current
         .is_some_and(|it| it < FILE_BYTES as u64)
     {
-        return vec![not_measured("the limit on file sizes is too low".into())
-            .warning_if(true, "Remove the limit.")];
+        return vec![
+            not_measured("the limit on file sizes is too low".into())
+                .warning_if(true, "Remove the limit."),
+        ];
     }
     let error = match measure(dir) {
         Ok(measured) => return measured.findings(),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use seedlog_client::topics::{alter_resource, configs_in, configs_request};
-use seedlog_core::api::{ConfigChange, Request, RESOURCE_GROUP};
+use seedlog_core::api::{ConfigChange, RESOURCE_GROUP, Request};
 use serde_json::json;
 
 use crate::cluster::config::{assignment, check_deleted, deletions, print_configs};

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_base::logging::escape;
 use seedlog_client::groups::{self, Described};
 use seedlog_client::queues::SHARE;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::group::name::find_group;
 use crate::group::queues::ShareDetails;
-use crate::output::{or_dash, print_json, print_line, print_table, Output};
+use crate::output::{Output, or_dash, print_json, print_line, print_table};
 use crate::target::Target;
 
 /// How far the group is in one partition.

@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::error::CommandError;
 use crate::group::name::find_group;
-use crate::output::{print_json, print_line, print_table, Output};
+use crate::output::{Output, print_json, print_line, print_table};
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]

@@ -2,18 +2,18 @@
 
 use seedlog_base::logging::escape;
 use seedlog_client::error::ClientError;
-use seedlog_client::queues::{is_share_config, open_offsets_json, queues_of, state_of, Queues};
+use seedlog_client::queues::{Queues, is_share_config, open_offsets_json, queues_of, state_of};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{configs_in, configs_request};
 use seedlog_core::api::{
-    DescribedConfig, Request, SharePartitionOffset, RESOURCE_GROUP, SOURCE_DEFAULT,
+    DescribedConfig, RESOURCE_GROUP, Request, SOURCE_DEFAULT, SharePartitionOffset,
 };
 use seedlog_core::error_code::ErrorCode;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::cluster::config::{configs_json, print_configs};
 use crate::error::CommandError;
-use crate::output::{or_dash, print_line, print_table, Output};
+use crate::output::{Output, or_dash, print_line, print_table};
 
 pub struct ShareDetails {
     queues: Queues,

@@ -4,11 +4,11 @@ use std::io;
 
 use clap::Args;
 use seedlog_base::logging::escape;
-use seedlog_client::resend::{self, run_blocking, Summary};
+use seedlog_client::resend::{self, Summary, run_blocking};
 
 use crate::error::CommandError;
 use crate::group::name::find_group;
-use crate::output::{counted, print_json, print_line, Output};
+use crate::output::{Output, counted, print_json, print_line};
 use crate::target::Target;
 
 #[derive(Args, Debug)]

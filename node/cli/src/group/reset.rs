@@ -8,16 +8,16 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::ClientError;
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{describe_partitions, is_denied, offsets, EARLIEST, LATEST};
+use seedlog_client::topics::{EARLIEST, LATEST, describe_partitions, is_denied, offsets};
 use seedlog_client::{groups, queues};
 use seedlog_core::api::AclOperation;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::{Consumer, Offsets, TopicPartition};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::group::name::find_group;
-use crate::output::{or_dash, print_json, print_line, print_table, Output};
+use crate::output::{Output, or_dash, print_json, print_line, print_table};
 use crate::target::Target;
 
 #[derive(Args, Debug)]
@@ -87,7 +87,9 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
     }
     if committed.is_empty() {
         let name = escape::name(name);
-        report_error(&format!("warning: group {name} has no offsets yet; `seedlog group ls` shows whether its id is mistyped"));
+        report_error(&format!(
+            "warning: group {name} has no offsets yet; `seedlog group ls` shows whether its id is mistyped"
+        ));
     }
     if options.execute {
         let outcome = if is_share {

@@ -12,7 +12,7 @@ use seedlog_client::routing::Client;
 use seedlog_client::{clock, producer};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::planted::Knobs;
-use seedlog_net::proxy::{size_bound, Producer, BATCH_BYTES};
+use seedlog_net::proxy::{BATCH_BYTES, Producer, size_bound};
 use seedlog_net::records::Record;
 
 use super::line_error::LineError;

@@ -107,7 +107,9 @@ impl Transaction {
         match self.has_begun.then(|| self.producer.end(client, false)) {
             Some(Err(EndError::Refused(error) | EndError::InDoubt(error))) if !is_over(&error) => {
                 let id = escape::name(&self.producer.transactional_id);
-                format!("{NOTHING}, but read_committed waits until the timeout, or until `seedlog txn abort {id}`")
+                format!(
+                    "{NOTHING}, but read_committed waits until the timeout, or until `seedlog txn abort {id}`"
+                )
             }
             _ => NOTHING.into(),
         }

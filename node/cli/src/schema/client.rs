@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use hyper::Method;
-use percent_encoding::{percent_decode_str, utf8_percent_encode, AsciiSet, NON_ALPHANUMERIC};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use rustls::ClientConfig;
-use seedlog_base::http_client::{read_body, Connection, Failure, Url};
+use seedlog_base::http_client::{Connection, Failure, Url, read_body};
 use seedlog_schema::error::Error;
 use seedlog_schema::schema::{Reference, SchemaType};
 use serde::de::DeserializeOwned;
@@ -18,9 +18,9 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-use crate::command_config::registry::{basic, RegistryKeys};
+use crate::command_config::registry::{RegistryKeys, basic};
 use crate::error::CommandError;
-use crate::target::{Target, DEFAULT_ADDRESS};
+use crate::target::{DEFAULT_ADDRESS, Target};
 
 /// Where `seedlog dev` serves the registry beside the default address.
 const DEFAULT_URL: &str = "http://127.0.0.1:8082";
@@ -243,15 +243,19 @@ impl Registry {
     fn refusal(&self, status: u16, body: &[u8]) -> CommandError {
         let url = self.servers[0].url.without_query();
         match serde_json::from_slice::<Error>(body) {
-            Ok(error) if error.code == 404 => {
-                CommandError::failed(format!("{url} does not serve this route of a schema registry; a listener of Seedlog needs the option registry"))
-            }
-            Ok(error) if status == 401 && self.servers[0].authorization.is_none() => CommandError::failed(format!(
-                "{url} needs a login: {error}; add basic.auth.user.info=USER:PASSWORD or \
-                 basic.auth.credentials.source=SASL_INHERIT to the profile or to --command-config"
+            Ok(error) if error.code == 404 => CommandError::failed(format!(
+                "{url} does not serve this route of a schema registry; a listener of Seedlog needs the option registry"
             )),
+            Ok(error) if status == 401 && self.servers[0].authorization.is_none() => {
+                CommandError::failed(format!(
+                    "{url} needs a login: {error}; add basic.auth.user.info=USER:PASSWORD or \
+                 basic.auth.credentials.source=SASL_INHERIT to the profile or to --command-config"
+                ))
+            }
             Ok(error) => error.into(),
-            Err(_) => CommandError::failed(format!("{url} answers with the status {status}, and not as a schema registry")),
+            Err(_) => CommandError::failed(format!(
+                "{url} answers with the status {status}, and not as a schema registry"
+            )),
         }
     }
 
@@ -268,7 +272,7 @@ impl Registry {
         loop {
             match self.exchange(&method, path, &body)? {
                 (200, bytes) => {
-                    return serde_json::from_slice(&bytes).map_err(|_| self.refusal(200, &[]))
+                    return serde_json::from_slice(&bytes).map_err(|_| self.refusal(200, &[]));
                 }
                 // A second DELETE could take the next version.
                 (500.., _) if method != Method::DELETE && Instant::now() < until => {}

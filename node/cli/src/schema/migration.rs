@@ -7,12 +7,12 @@ use hyper::Method;
 use seedlog_base::logging::escape;
 use seedlog_base::logging::writer::report_error;
 use serde::{Deserialize, Serialize};
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::client::{escaped, found, Registry, Version};
+use super::client::{Registry, Version, escaped, found};
 use super::text_file::read_text;
 use crate::error::CommandError;
-use crate::output::{print_line, progress, Output};
+use crate::output::{Output, print_line, progress};
 
 const FORMAT: u32 = 1;
 const FILE_BYTES_MAX: usize = 1 << 30;
@@ -166,13 +166,13 @@ fn presence(registry: &mut Registry, it: &Version) -> Result<Presence, CommandEr
             Ok(known)
                 if of_id.is_none() || known.as_ref().is_some_and(|known| known.id == it.id) => {}
             Err(CommandError::Registry(error)) if of_id.is_none() => {
-                return Ok(Presence::Conflict(error.message))
+                return Ok(Presence::Conflict(error.message));
             }
             Ok(_) | Err(CommandError::Registry(_)) => {
                 return Ok(Presence::Conflict(format!(
                     "id {} names another schema",
                     it.id
-                )))
+                )));
             }
             Err(error) => return Err(error),
         }
@@ -302,7 +302,7 @@ fn carry_out(registry: &mut Registry, export: &Export, plan: &Plan) -> Result<()
                 return Err(CommandError::failed(format!(
                     "the registry has given id {} in place of {}; {place}",
                     added["id"], it.id
-                )))
+                )));
             }
         }
     }

@@ -12,15 +12,15 @@ use hyper::Method;
 use seedlog_base::logging::writer::report_error;
 use seedlog_schema::schema::{Reference, SchemaType};
 use seedlog_schema::state::{Level, Mode};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-pub use client::{urls, RegistryFlags};
+pub use client::{RegistryFlags, urls};
 
 use crate::confirmation::confirm;
 use crate::error::CommandError;
-use crate::output::{print_json, print_line, print_rows, Output, OutputFlags};
+use crate::output::{Output, OutputFlags, print_json, print_line, print_rows};
 use crate::target::Target;
-use client::{escaped, found, Registry, SchemaBody, Version};
+use client::{Registry, SchemaBody, Version, escaped, found};
 use text_file::read_text;
 
 const SCHEMA_BYTES_MAX: usize = 8 << 20;
@@ -359,9 +359,9 @@ impl Settings {
                 registry.delete(path)?;
             }
         }
-        let level = registry.get::<Value>(&format!("{config}?defaultToGlobal=true"))?
-            ["compatibilityLevel"]
-            .take();
+        let level =
+            registry.get::<Value>(&format!("{config}?defaultToGlobal=true"))?["compatibilityLevel"]
+                .take();
         let mode = registry.get::<Value>(&format!("{mode}?defaultToGlobal=true"))?["mode"].take();
         let text = format!(
             "compatibility={} mode={}",

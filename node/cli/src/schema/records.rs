@@ -11,12 +11,12 @@ use seedlog_schema::error::Error;
 use seedlog_schema::job::{Runner, Style};
 use seedlog_schema::process::Process;
 use seedlog_schema::schema::Schema;
-use seedlog_schema::wire::{frame, unframe, SchemaId, HEADERS};
+use seedlog_schema::wire::{HEADERS, SchemaId, frame, unframe};
 use serde_json::Value;
 
-use super::client::{found, Registry, SchemaBody, Version};
+use super::client::{Registry, SchemaBody, Version, found};
 use crate::error::CommandError;
-use crate::record_json::{borrowed, Parsed, SchemaOfLine, Schemas};
+use crate::record_json::{Parsed, SchemaOfLine, Schemas, borrowed};
 
 const PARTS: [&str; 2] = ["key", "value"];
 /// The most versions that are fetched for one schema. Another registry may have references that go in a circle.

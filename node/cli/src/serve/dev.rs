@@ -17,7 +17,7 @@ use tracing::Level;
 
 use super::flags::BrokerFlags;
 use super::process::{examples, print_banner};
-use super::start::{bind, BROKERS_MAX, KAFKA_PORT};
+use super::start::{BROKERS_MAX, KAFKA_PORT, bind};
 use super::{dev_files, dev_secure};
 use crate::arguments::Arguments;
 use crate::error::CommandError;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use seedlog_base::config::bootstrap_user::{read_password, BootstrapUser};
+use seedlog_base::config::bootstrap_user::{BootstrapUser, read_password};
 use seedlog_base::config::tls::{Tls, TlsFiles};
 use seedlog_base::random;
 use seedlog_core::sasl::{Mechanism, ScramHash};
@@ -45,7 +45,9 @@ fn write_settings(files: &DevFiles, password: &str, registry: &str) -> Result<()
         "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{USER}\" password=\"{password}\";"
     );
     let [authority, login] = [&authority, &login].map(|it| java_value(it));
-    let text = format!("{both}\nssl.truststore.type=PEM\nssl.truststore.location={authority}\nsasl.jaas.config={login}\nbasic.auth.credentials.source=SASL_INHERIT\n{registry}");
+    let text = format!(
+        "{both}\nssl.truststore.type=PEM\nssl.truststore.location={authority}\nsasl.jaas.config={login}\nbasic.auth.credentials.source=SASL_INHERIT\n{registry}"
+    );
     files.write(JAVA, &text)
 }
 

@@ -6,7 +6,7 @@ use clap::Args;
 use seedlog_base::config::cluster_id::cluster_id;
 use seedlog_base::config::node_id::node_id;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_disk::data_dir::{self, stamp_of, DataDir, DataDirError};
+use seedlog_disk::data_dir::{self, DataDir, DataDirError, stamp_of};
 
 // A doc comment here would be taken for that of the command.
 #[derive(Args, Debug)]

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
-use seedlog_base::logging::writer::{self, log, LogOptions};
+use seedlog_base::logging::writer::{self, LogOptions, log};
 use seedlog_base::os::IS_PORTABLE;
 use seedlog_server::options::Options;
 use seedlog_server::{broker, panics};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::builder::NonEmptyStringValueParser;
 use clap::Args;
-use seedlog_base::config::bootstrap_user::{read_password, user_name, BootstrapUser};
+use clap::builder::NonEmptyStringValueParser;
+use seedlog_base::config::bootstrap_user::{BootstrapUser, read_password, user_name};
 use seedlog_base::config::listeners::Listener;
 use seedlog_base::config::tls::{Tls, TlsFiles};
 use seedlog_base::logging::audit_file;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use seedlog_base::config::cluster_id::cluster_id;
-use seedlog_base::config::cluster_key::{read_key, Key};
+use seedlog_base::config::cluster_key::{Key, read_key};
 use seedlog_base::config::listeners::{self, HostPort, Listener};
 use seedlog_base::config::node_id::node_id;
 use seedlog_base::random;
@@ -92,7 +92,10 @@ impl ClusterFlags {
             .iter()
             .map(|(_, at)| at)
             .chain(&self.peer_listen);
-        match (&self.cluster_key_file, addresses.find(|at| !at.is_loopback())) {
+        match (
+            &self.cluster_key_file,
+            addresses.find(|at| !at.is_loopback()),
+        ) {
             (Some(path), _) => Ok(read_key(path)?),
             (None, None) if self.peer_tls == PeerTls::Required => Err(CommandError::failed(
                 "--peer-tls required needs --cluster-key-file, because the key authenticates the TLS sessions",

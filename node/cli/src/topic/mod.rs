@@ -14,16 +14,16 @@ use seedlog_base::logging::escape;
 use seedlog_client::error::check_response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    config_source, create_topic, delete_topic_request, describe_topic, metadata, offsets,
-    topic_configs, EARLIEST, LATEST,
+    EARLIEST, LATEST, config_source, create_topic, delete_topic_request, describe_topic, metadata,
+    offsets, topic_configs,
 };
 use seedlog_core::api::*;
 use seedlog_core::image::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::confirmation::confirm;
 use crate::error::CommandError;
-use crate::output::{counted, ids, json_ids, or_dash, print_json, print_line, print_table, Output};
+use crate::output::{Output, counted, ids, json_ids, or_dash, print_json, print_line, print_table};
 use crate::target::Target;
 use alter::Alter;
 

@@ -5,14 +5,14 @@ use seedlog_client::error::{check_response, with_retries};
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    check_trimmable, delete_records_requests, describe_partitions, describe_topic, offsets,
-    EARLIEST, LATEST,
+    EARLIEST, LATEST, check_trimmable, delete_records_requests, describe_partitions,
+    describe_topic, offsets,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::names;
 use crate::error::CommandError;
-use crate::output::{or_dash, print_json, print_line, print_rows, Output};
+use crate::output::{Output, or_dash, print_json, print_line, print_rows};
 use crate::target::Target;
 
 #[derive(Args, Debug)]

@@ -3,10 +3,10 @@
 use seedlog_base::logging::escape;
 use seedlog_client::transactions::{age_ms, partitions};
 use seedlog_core::api::DescribedTransaction;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::error::CommandError;
-use crate::output::{or_dash, print_json, print_line, Output};
+use crate::output::{Output, or_dash, print_json, print_line};
 
 /// The state, the age and the timeout, as `name=value`.
 pub fn progress(transaction: &DescribedTransaction) -> String {

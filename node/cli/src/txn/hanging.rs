@@ -8,7 +8,7 @@ use seedlog_client::cluster::TopicPartition;
 use seedlog_client::error::{check_code, with_retries};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::describe_partitions;
-use seedlog_client::transactions::{self, offline_coordinator, partitions, OPEN_STATES};
+use seedlog_client::transactions::{self, OPEN_STATES, offline_coordinator, partitions};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
@@ -87,8 +87,8 @@ pub fn abort(
     describe_partitions(client, &key.topic, Some(key.index))?;
     let not_open = || {
         CommandError::failed(format!(
-        "{key} has no open transaction of producer id {producer_id}; see `seedlog cluster status --why {key}`"
-    ))
+            "{key} has no open transaction of producer id {producer_id}; see `seedlog cluster status --why {key}`"
+        ))
     };
     let open = with_retries(|| transactions::open_in(client, key))?;
     let producer = open

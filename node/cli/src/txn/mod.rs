@@ -10,13 +10,13 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::TopicPartition;
 use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
-use seedlog_client::transactions::{self, Producer, OPEN_STATES};
+use seedlog_client::transactions::{self, OPEN_STATES, Producer};
 use seedlog_core::api::{DescribedTransaction, ListTransactionsRequest};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::json;
 
 use crate::error::CommandError;
-use crate::output::{print_json, print_rows, Output};
+use crate::output::{Output, print_json, print_rows};
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]

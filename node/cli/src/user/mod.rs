@@ -7,17 +7,17 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use seedlog_base::config::bootstrap_user::user_name;
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::access::lockout::{check_deletions, Login};
+use seedlog_client::access::lockout::{Login, check_deletions};
 use seedlog_client::access::{alter_credentials, authorizer, mechanism_name, upsertion, users};
 use seedlog_client::error::ClientErrorKind;
 use seedlog_client::routing::Client;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::sasl::{Mechanism, ScramHash, ITERATIONS};
-use serde_json::{json, Value};
+use seedlog_core::sasl::{ITERATIONS, Mechanism, ScramHash};
+use serde_json::{Value, json};
 
 use crate::error::CommandError;
-use crate::output::{print_json, print_rows, Output};
+use crate::output::{Output, print_json, print_rows};
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
@@ -90,7 +90,9 @@ fn check_lockout(
         Ok(None) => return Ok(()),
         // The broker refuses the deletion too, unless it is an older build.
         Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
-            report_error("warning: without DESCRIBE_CONFIGS on the cluster, this command cannot tell whether the user is the last superuser");
+            report_error(
+                "warning: without DESCRIBE_CONFIGS on the cluster, this command cannot tell whether the user is the last superuser",
+            );
             return Ok(());
         }
         Err(error) => return Err(error.into()),

@@ -3,8 +3,8 @@
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::path::Path;
 
-use rustix::termios::{tcgetattr, tcsetattr, LocalModes, OptionalActions};
-use seedlog_base::config::bootstrap_user::{parse_password, read_password, PASSWORD_INPUT_MAX};
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use seedlog_base::config::bootstrap_user::{PASSWORD_INPUT_MAX, parse_password, read_password};
 use seedlog_base::config::file::read_to_end;
 use seedlog_core::secret::Secret;
 

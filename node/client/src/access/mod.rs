@@ -6,13 +6,13 @@ pub mod names;
 use seedlog_base::random::{self, RandomError};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, FEATURE, SUPER_USERS};
+use seedlog_core::image::{AUTHORIZER_MODE, AuthorizerMode, FEATURE, SUPER_USERS};
 use seedlog_core::sasl::{Mechanism, ScramHash};
 use seedlog_core::secret::Secret;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::call;
-use crate::error::{check_code, check_response, ClientError};
+use crate::error::{ClientError, check_code, check_response};
 use crate::routing::Client;
 
 /// Describes one user, or all of them in the order of their names.

@@ -7,11 +7,11 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use seedlog_net::records::Borrowed;
-use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::Deserialize;
+use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::text::{lossy, Text};
+use super::text::{Text, lossy};
 
 /// Each level of objects and arrays is parsed once more.
 const DEPTH_MAX: usize = 32;

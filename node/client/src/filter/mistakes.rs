@@ -4,7 +4,7 @@
 
 use super::field::Number;
 use super::quotes;
-use super::shape::{split_field, Shape};
+use super::shape::{Shape, split_field};
 
 const SIGNS: &str = "the signs are =, !=, <, <=, >, >= and ~ for contains, as in total >= 5";
 const CONTAINS: &str = "~ finds a part of a field, as in name ~ ann";
@@ -16,11 +16,7 @@ const LIST: &str = "compare each value, as in (state = paid or state = open)";
 const PARENTHESIS: &str = "a parenthesis lacks its partner, or `and` or `or` is missing beside it";
 
 fn refuse_if(is_wrong: bool, advice: &'static str) -> Result<(), &'static str> {
-    if is_wrong {
-        Err(advice)
-    } else {
-        Ok(())
-    }
+    if is_wrong { Err(advice) } else { Ok(()) }
 }
 
 fn is_of_sign(char: char) -> bool {

@@ -111,13 +111,13 @@ pub fn parse(term: &str) -> Result<Term, String> {
     };
     match shape.value {
         "" if shape.is_spaced => {
-            return Err("a comparison needs a value, as in user.id = 12".into())
+            return Err("a comparison needs a value, as in user.id = 12".into());
         }
         // Base64 ends like this.
         "" => return Ok(Term::Plain(text)),
         // `Ann <ann@example.org>` compares nothing.
         value if shape.sign == "<" && value.ends_with('>') && !term.contains("< ") => {
-            return Ok(Term::Plain(text))
+            return Ok(Term::Plain(text));
         }
         _ => mistakes::check_comparison(shape).map_err(refused)?,
     }

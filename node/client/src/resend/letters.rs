@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use seedlog_net::consumer::TopicPartition;
-use seedlog_net::dead_letters::{Origin, HEADER_PREFIX};
+use seedlog_net::dead_letters::{HEADER_PREFIX, Origin};
 use seedlog_net::records::Record;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::clock::now_ms;
 

@@ -17,7 +17,7 @@ use seedlog_core::api::AcknowledgeType::{Accept, Release, Renew};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::{
-    metadata_request, read_acquired, Outcomes, TopicPartition, Worker, EARLIEST, LATEST,
+    EARLIEST, LATEST, Outcomes, TopicPartition, Worker, metadata_request, read_acquired,
 };
 
 use crate::error::{ClientError, ClientErrorKind};
@@ -28,8 +28,8 @@ use crate::topics::{configs_in, configs_request};
 pub use letters::Summary;
 use letters::{Fate, Job, Letters};
 use sender::Sender;
+pub use transport::{Destination, Transport, run_blocking};
 use transport::{call, list_offset, read};
-pub use transport::{run_blocking, Destination, Transport};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 /// The configs of `GROUP.resend`. A lock must outlast the search for one fetch's records.

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::batch::sequence_after;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::consumer::{TopicPartition, EARLIEST, LATEST};
+use seedlog_net::consumer::{EARLIEST, LATEST, TopicPartition};
 use seedlog_net::proxy::{produce_request, size_bound};
 use seedlog_net::records;
 
 use super::letters::{Fate, Job};
-use super::transport::{call, committed_end, list_offset, read, Destination, Transport};
+use super::transport::{Destination, Transport, call, committed_end, list_offset, read};
 use crate::error::ClientError;
 use crate::response;
 

@@ -12,7 +12,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::*;
 use seedlog_net::records::Record;
 
-use crate::error::{check_response, ClientError, ClientErrorKind, Retries};
+use crate::error::{ClientError, ClientErrorKind, Retries, check_response};
 use crate::records::READ_LIMITS;
 use crate::response;
 use crate::routing::Client;

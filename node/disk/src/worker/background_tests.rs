@@ -5,7 +5,7 @@ use std::sync::mpsc::channel;
 use seedlog_core::ids::OpId;
 
 use super::*;
-use crate::handle::{cache_can_be_seen, Segment, MIB};
+use crate::handle::{MIB, Segment, cache_can_be_seen};
 
 const PAGE: u64 = ALIGNED as u64;
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use memmap2::MmapMut;
-use rustix::fs::{fcntl_setfl, OFlags};
+use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::Errno;
 use seedlog_base::logging::rate_limit::RateLimited;
 use seedlog_base::memory::check_fits;
@@ -22,7 +22,7 @@ use tracing::Level;
 
 use crate::completions::Completions;
 use crate::deletion::Deleter;
-use crate::handle::{not_a_file, open_to_read, read_exact, Handle, IoFailure, WriteBuffer};
+use crate::handle::{Handle, IoFailure, WriteBuffer, not_a_file, open_to_read, read_exact};
 use crate::huge_pages::{ALIGNED, HUGE_PAGE};
 use crate::journal_zeroing::UnwrittenRange;
 use crate::open_files::OpenFiles;
@@ -262,7 +262,7 @@ impl Worker {
                     self.device
                         .reader
                         .read(self.root.join(&**file), *offset, *len)?
-                }))
+                }));
             }
             DiskRequest::Write {
                 file,

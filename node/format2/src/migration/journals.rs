@@ -1,17 +1,17 @@
 //! Builds each shard's new checkpoint log, and a journal whose only block holds that log's checksum.
 
 use seedlog_core::codec::{Form, Reader};
-use seedlog_core::format::checkpoint::{Entry, Manifest, Tombstone, CHECKPOINT_HEADER};
+use seedlog_core::format::checkpoint::{CHECKPOINT_HEADER, Entry, Manifest, Tombstone};
 use seedlog_core::format::ring::{
-    file_header, BlockSpec, Extent, Owner, Proof, Ring, FIRST_PAGE, PAGE,
+    BlockSpec, Extent, FIRST_PAGE, Owner, PAGE, Proof, Ring, file_header,
 };
 use seedlog_core::ids::PartitionId;
 use seedlog_core::log::Log;
-use seedlog_core::metadata::{shard_of, METADATA};
+use seedlog_core::metadata::{METADATA, shard_of};
 use seedlog_disk::data_dir::Stamp;
 
 use super::error::MigrationError;
-use super::staging::{Stage, FIRST_BLOCK};
+use super::staging::{FIRST_BLOCK, Stage};
 
 /// The number of a shard's first checkpoint file.
 const CHECKPOINT_FILE: u32 = 1;

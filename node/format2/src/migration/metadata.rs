@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use seedlog_base::logging::writer::log;
-use seedlog_core::batch::{build_batch, place, BatchHeader, BatchSpec};
+use seedlog_core::batch::{BatchHeader, BatchSpec, build_batch, place};
 use seedlog_core::image::{
-    encode_records, ConfigEntry, Image, PartitionState, PartitionsRecord, ProducerIdsRecord,
-    Record, RegisterBrokerRecord, TopicRecord,
+    ConfigEntry, Image, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, TopicRecord, encode_records,
 };
 use seedlog_disk::data_dir::Stamp;
 use tracing::Level;
@@ -66,11 +66,7 @@ impl MetadataLog {
     /// The metadata offset at which a partition counts as last seen. The broker quarantines a partition that was seen
     /// beyond the end of the metadata, where it would delete any other that the metadata lacks.
     pub fn seen(&self, is_in_metadata: bool) -> i64 {
-        if is_in_metadata {
-            self.end
-        } else {
-            i64::MAX
-        }
+        if is_in_metadata { self.end } else { i64::MAX }
     }
 }
 

@@ -28,12 +28,12 @@ use seedlog_base::random;
 use seedlog_core::disk::DiskRequest;
 use seedlog_core::metadata::METADATA;
 use seedlog_disk::data_dir::{self, DataDir, Format, Stamp};
-use seedlog_disk::worker::{path_of, Worker};
+use seedlog_disk::worker::{Worker, path_of};
 use serde::{Deserialize, Serialize};
 use tracing::Level;
 
 use crate::reader;
-use staging::{dir_of, Disk, Stage, STAGED};
+use staging::{Disk, STAGED, Stage, dir_of};
 
 pub use error::MigrationError;
 

@@ -9,12 +9,12 @@ use seedlog_core::batch::BatchHeader;
 use seedlog_core::disk::{DiskRequest, Path as DiskPath};
 use seedlog_core::format::batch_index::{BatchEntry, Owner};
 use seedlog_core::format::checkpoint::Manifest;
-use seedlog_core::format::frame::{identity_checksum, METADATA_DIR};
+use seedlog_core::format::frame::{METADATA_DIR, identity_checksum};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::limits::Limits;
-use seedlog_core::log::{Segment, SegmentName, SET_ASIDE};
+use seedlog_core::log::{SET_ASIDE, Segment, SegmentName};
 use seedlog_core::metadata::METADATA;
-use seedlog_core::shard::{standalone_local_store, LOCAL_STORE};
+use seedlog_core::shard::{LOCAL_STORE, standalone_local_store};
 use seedlog_disk::data_dir::Stamp;
 use tracing::Level;
 

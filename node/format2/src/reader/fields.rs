@@ -1,7 +1,7 @@
 //! Decodes the primitive fields of format 2. It does not use the core's codec, so that the core is free to change.
 
 use bytes::{Buf, Bytes, TryGetError};
-use seedlog_core::format::frame::{is_log_dir, METADATA_DIR, OFFSET_MAX};
+use seedlog_core::format::frame::{METADATA_DIR, OFFSET_MAX, is_log_dir};
 use seedlog_core::ids::Uuid;
 
 /// Bytes that do not follow format 2.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf, Bytes};
-use seedlog_core::batch::{sequence_after, BatchHeader};
+use seedlog_core::batch::{BatchHeader, sequence_after};
 use seedlog_core::ids::PartitionId;
 use seedlog_core::log::Producer;
 
-use super::fields::{array, dir, offset, take, uuid, Malformed};
+use super::fields::{Malformed, array, dir, offset, take, uuid};
 use super::journal::Version;
 
 pub enum Frame {
@@ -98,7 +98,7 @@ impl Frame {
                     offset: offset(&mut Bytes::copy_from_slice(&topic.0[8..]))?,
                     is_snapshot: kind == 7,
                     records: body,
-                }))
+                }));
             }
             8 => Change::Carried(offset(&mut body)?),
             _ => return Err(Malformed),

@@ -118,8 +118,7 @@ impl Journal {
     /// Warnings about records that a crash may have lost.
     pub fn warnings(&self) -> impl Iterator<Item = String> + use<> {
         let torn = "the last write is incomplete or damaged, and is ignored";
-        let unsynced =
-            "the broker did not stop cleanly; after a loss of power, a topic with flush.messages \
+        let unsynced = "the broker did not stop cleanly; after a loss of power, a topic with flush.messages \
              above 1 may lack its last records";
         let all = [(self.is_torn, torn), (self.unsynced_acks, unsynced)];
         all.into_iter().filter(|it| it.0).map(|it| it.1.into())

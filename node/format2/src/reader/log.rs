@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes};
-use seedlog_core::batch::{verify, BatchHeader};
+use seedlog_core::batch::{BatchHeader, verify};
 use seedlog_core::format::frame::TOPICS;
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::log::Producer;

@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes};
 use seedlog_core::ids::{PartitionId, Uuid};
 
 use super::error::ReplayError;
-use super::fields::{array, text, uuid, Malformed};
+use super::fields::{Malformed, array, text, uuid};
 use super::frame::MetadataBatch;
 
 /// In version 8, a directory name has at most this many characters of the topic name.

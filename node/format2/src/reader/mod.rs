@@ -23,7 +23,7 @@ use std::path::Path;
 use seedlog_core::format::frame::TOPICS;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::shard::shards_to_run;
-use seedlog_disk::data_dir::{Stamp, SHARDS_MAX};
+use seedlog_disk::data_dir::{SHARDS_MAX, Stamp};
 
 use error::{JournalError, ReplayError};
 use frame::Frame;
@@ -32,7 +32,7 @@ use journal::Journal;
 pub use error::ReadError;
 pub use log::Log;
 pub use metadata::Metadata;
-pub use segments::{list, Damage, SegmentReader, StoredBatch, Unlisted};
+pub use segments::{Damage, SegmentReader, StoredBatch, Unlisted, list};
 
 /// Either file shows that a broker has started here, so that a lost journal is not mistaken for a new one.
 pub const BOOTSTRAP_MARKERS: [&str; 2] = ["founded", "journal/founded"];

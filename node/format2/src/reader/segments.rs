@@ -8,7 +8,7 @@ use std::path::Path;
 
 use bytes::Buf;
 use rustix::fs::OFlags;
-use seedlog_core::batch::{crc_holds, parse_bare_header, BatchHeader, HEADER_LEN};
+use seedlog_core::batch::{BatchHeader, HEADER_LEN, crc_holds, parse_bare_header};
 use seedlog_core::log::SegmentName;
 use seedlog_disk::handle::open_to_read;
 use seedlog_disk::worker;

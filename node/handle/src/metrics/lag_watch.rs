@@ -4,19 +4,19 @@
 //! held one interval ago.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::{io, thread};
 
-use seedlog_base::logging::line::{shortened, Line};
+use seedlog_base::logging::line::{Line, shortened};
 use seedlog_base::logging::rate_limit::RateLimited;
 use seedlog_client::groups::LARGE_LAG;
 use seedlog_core::ids::NodeId;
 use tracing::Level;
 
-use crate::metrics::groups::{collect, GroupReport};
 use crate::Handle;
+use crate::metrics::groups::{GroupReport, collect};
 
 /// The most lines of one check.
 const LINES_MAX: u32 = 100;

@@ -20,10 +20,6 @@ pub struct SeriesLimits {
 impl SeriesLimits {
     /// The most items of a kind that needs this detail.
     pub fn items_at(self, needed: Detail) -> usize {
-        if self.detail >= needed {
-            self.items
-        } else {
-            0
-        }
+        if self.detail >= needed { self.items } else { 0 }
     }
 }

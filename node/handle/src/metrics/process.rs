@@ -3,7 +3,7 @@
 use std::{fmt, fs};
 
 use rustix::param::{clock_ticks_per_second, page_size};
-use rustix::process::{getrlimit, Resource};
+use rustix::process::{Resource, getrlimit};
 use seedlog_base::logging::{rate_limit, writer};
 
 use crate::metrics::page::Page;
@@ -19,8 +19,13 @@ pub fn write_process(page: &mut Page) -> fmt::Result {
             .split_whitespace(),
     );
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-    if let [Some(user), Some(system), Some(threads), Some(mapped), Some(resident)] =
-        [14, 15, 20, 23, 24].map(field)
+    if let [
+        Some(user),
+        Some(system),
+        Some(threads),
+        Some(mapped),
+        Some(resident),
+    ] = [14, 15, 20, 23, 24].map(field)
     {
         let seconds = (user + system) as f64 / clock_ticks_per_second() as f64;
         page.counter("process_cpu_seconds", "User and system CPU time", seconds)?;

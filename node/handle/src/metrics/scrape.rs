@@ -1,20 +1,21 @@
 //! Collects the reports of all shards, and writes them as the response to `/metrics`.
 
 use std::fmt;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use seedlog_core::api::table::{find, CORE_APIS};
+use seedlog_core::api::table::{CORE_APIS, find};
 use seedlog_core::image::LEVEL;
 use seedlog_core::pools::Pool;
 use tokio::sync::oneshot;
-use tokio::time::{timeout, timeout_at, Instant};
+use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::Handle;
 use crate::event::{Event, Query};
 use crate::metrics::groups::{self, GroupReport, GroupSeries};
 use crate::metrics::options::{Detail, SeriesLimits};
@@ -23,10 +24,9 @@ use crate::metrics::process::{write_log, write_process};
 use crate::metrics::queues;
 use crate::metrics::report::{PartitionReport, ReplicasReport, ShardReport};
 use crate::metrics::requests::{RequestCounts, Traffic};
-use crate::metrics::syncs::{SyncCounts, KINDS};
+use crate::metrics::syncs::{KINDS, SyncCounts};
 use crate::metrics::transactions::TransactionCounts;
 use crate::status::Status;
-use crate::Handle;
 
 /// How long a scrape waits for the shards' reports, and for the groups. Prometheus gives up after 10 s.
 const SHARDS_TIMEOUT: Duration = Duration::from_secs(3);

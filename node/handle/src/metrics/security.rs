@@ -79,7 +79,7 @@ impl SecurityMetrics {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{date_time_ymd, CertificateParams, KeyPair};
+    use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
     use super::*;
 

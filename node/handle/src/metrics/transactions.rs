@@ -26,8 +26,13 @@ pub struct TransactionCounts {
 impl TransactionCounts {
     pub fn count(&mut self, event: &TransactionEvent) {
         let [committed, aborted, timed_out, fenced] = &mut self.outcomes;
-        let [new_producer_id, late_end_txn, late_marker, void_grant, hanging_aborted] =
-            &mut self.events;
+        let [
+            new_producer_id,
+            late_end_txn,
+            late_marker,
+            void_grant,
+            hanging_aborted,
+        ] = &mut self.events;
         *match event {
             TransactionEvent::Committed => committed,
             TransactionEvent::Aborted => aborted,

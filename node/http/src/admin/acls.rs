@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use seedlog_client::access::names::{
-    acl_warnings, check_acls, check_host, check_principal, Advice,
+    Advice, acl_warnings, check_acls, check_host, check_principal,
 };
 use seedlog_client::access::{acl_row, acls_in};
 use seedlog_client::error::check_code;
@@ -13,11 +13,11 @@ use seedlog_core::api::*;
 use seedlog_core::image::{AuthorizerMode, Image, Record};
 use seedlog_core::principal::{Identity, Principal};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::requests::{self, authorizer, change, created, url, ITEMS_MAX};
+use super::requests::{self, ITEMS_MAX, authorizer, change, created, url};
 use super::users;
-use crate::error::{needs_on_cluster, ApiError};
+use crate::error::{ApiError, needs_on_cluster};
 use crate::http_request::HttpRequest;
 use crate::json::{List, Object};
 use crate::reply::{self, Reply};

@@ -8,11 +8,11 @@ use seedlog_core::api::AclOperation::Describe;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::metadata_request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::requests::{self, url};
 use crate::client::with_retries;
-use crate::error::{check, needs_on_cluster, needs_on_topic, ApiError};
+use crate::error::{ApiError, check, needs_on_cluster, needs_on_topic};
 use crate::http_request::HttpRequest;
 use crate::reply::Reply;
 use crate::topics::cluster_id;

@@ -5,10 +5,10 @@ use seedlog_client::topics::{configs_in, configs_request};
 use seedlog_core::api::AclOperation::{AlterConfigs, DescribeConfigs};
 use seedlog_core::api::*;
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::requests::{self, change, url, ITEMS_MAX};
-use crate::error::{needs_on_cluster, needs_on_topic, ApiError};
+use super::requests::{self, ITEMS_MAX, change, url};
+use crate::error::{ApiError, needs_on_cluster, needs_on_topic};
 use crate::http_request::HttpRequest;
 use crate::json::{List, Object};
 use crate::reply::{self, Reply};

@@ -3,7 +3,7 @@
 use std::panic::resume_unwind;
 use std::time::Duration;
 
-use seedlog_client::error::{check_code, ClientError};
+use seedlog_client::error::{ClientError, check_code};
 use seedlog_client::resend::{Destination, Resend, Transport};
 use seedlog_client::response;
 use seedlog_client::routing::GROUP_KEY;

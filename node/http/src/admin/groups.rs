@@ -9,14 +9,14 @@ use seedlog_client::{queues, response};
 use seedlog_core::api::AclOperation::{Delete, Read};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::consumer::{all_offsets_request, Consumer, Offsets, TopicPartition};
+use seedlog_net::consumer::{Consumer, Offsets, TopicPartition, all_offsets_request};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::positions::{check_offsets, in_each, plan, Positions, PARTITIONS_MAX};
+use super::positions::{PARTITIONS_MAX, Positions, check_offsets, in_each, plan};
 use super::requests::add_offset;
-use crate::client::{permits, Client};
-use crate::error::{check, needs, needs_on_topic, ApiError};
+use crate::client::{Client, permits};
+use crate::error::{ApiError, check, needs, needs_on_topic};
 use crate::http_request::HttpRequest;
 use crate::json::{List, Object};
 use crate::reply::{self, Reply};
@@ -133,7 +133,7 @@ async fn positions(
         (Some(_), ..) => {
             return Err(ApiError::invalid(
                 "offsets name their own topics and partitions",
-            ))
+            ));
         }
         (None, None, Some(_)) => return Err(ApiError::invalid("partition_id needs topic_name")),
         (None, None, None) => BTreeSet::from_iter(committed.keys().map(|it| &it.topic)),

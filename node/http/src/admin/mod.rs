@@ -16,8 +16,8 @@ mod topics;
 mod transactions;
 mod users;
 
-use hyper::body::Body;
 use hyper::Method;
+use hyper::body::Body;
 use seedlog_base::logging::admin::HTTP_ADMIN_CLIENT_ID;
 use seedlog_net::consumer::Isolation;
 

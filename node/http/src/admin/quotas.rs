@@ -9,8 +9,8 @@ use seedlog_core::api::*;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::requests::{self, change, ITEMS_MAX};
-use crate::error::{needs_on_cluster, ApiError};
+use super::requests::{self, ITEMS_MAX, change};
+use crate::error::{ApiError, needs_on_cluster};
 use crate::http_request::HttpRequest;
 use crate::json::{List, Map, Object};
 use crate::reply::{self, Reply};

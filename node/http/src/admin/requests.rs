@@ -1,13 +1,13 @@
 //! Sends the changes that the controller decides, and holds what the v3 routes share of bodies and responses.
 
-use hyper::header::LOCATION;
 use hyper::StatusCode;
-use seedlog_client::access::{authorizer_in, authorizer_request, Authorizer};
+use hyper::header::LOCATION;
+use seedlog_client::access::{Authorizer, authorizer_in, authorizer_request};
 use seedlog_client::error::check_response;
 use seedlog_client::position::Position;
 use seedlog_client::response;
 use seedlog_core::api::{Request, Response};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::positions::Positions;
 use crate::client::Client;

@@ -11,13 +11,13 @@ use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::metadata_request;
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::configs::Config;
-use super::positions::{check_offsets, in_each, plan, Positions, PARTITIONS_MAX};
-use super::requests::{self, add_offset, change, url, ITEMS_MAX, TIMEOUT_MS};
+use super::positions::{PARTITIONS_MAX, Positions, check_offsets, in_each, plan};
+use super::requests::{self, ITEMS_MAX, TIMEOUT_MS, add_offset, change, url};
 use crate::client::{permits, with_retries};
-use crate::error::{needs_on_topic, ApiError};
+use crate::error::{ApiError, needs_on_topic};
 use crate::http_request::HttpRequest;
 use crate::json::{List, Map, Object};
 use crate::reply::{self, Reply};
@@ -253,7 +253,7 @@ async fn trim(http: &HttpRequest, name: &str, body: &TrimBody) -> Result<Reply, 
         _ => {
             return Err(ApiError::invalid(
                 "give either offsets, or to with an optional partition_id",
-            ))
+            ));
         }
     };
     let topic = client.topic(name, false).await?;

@@ -7,8 +7,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use serde::Deserialize;
 
-use crate::client::{with_retries, Client};
-use crate::error::{check, needs, ApiError};
+use crate::client::{Client, with_retries};
+use crate::error::{ApiError, check, needs};
 use crate::http_request::HttpRequest;
 use crate::reply::{self, Reply};
 

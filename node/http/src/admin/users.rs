@@ -1,16 +1,16 @@
 //! Lists users, sets their passwords and deletes them.
 
 use seedlog_base::config::bootstrap_user::{parse_password, user_name};
-use seedlog_client::access::lockout::{check_deletions, Login};
+use seedlog_client::access::lockout::{Login, check_deletions};
 use seedlog_client::access::{upsertion, user_json, users_in};
 use seedlog_client::response;
 use seedlog_core::api::AclOperation::{Alter, Describe};
 use seedlog_core::api::*;
-use seedlog_core::sasl::{Mechanism, ScramHash, ITERATIONS};
+use seedlog_core::sasl::{ITERATIONS, Mechanism, ScramHash};
 use serde::Deserialize;
 
 use super::requests::{self, authorizer, change};
-use crate::error::{needs_on_cluster, ApiError};
+use crate::error::{ApiError, needs_on_cluster};
 use crate::http_request::HttpRequest;
 use crate::reply::{self, Reply};
 use crate::workers;

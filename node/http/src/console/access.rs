@@ -2,9 +2,9 @@
 
 use seedlog_client::access::{self, acls_json, quota_json, user_json};
 use seedlog_core::api::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::survey::{ask, Survey};
+use super::survey::{Survey, ask};
 use crate::error::ApiError;
 
 async fn authorizer(survey: &Survey<'_>) -> Result<Value, ApiError> {

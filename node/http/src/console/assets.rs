@@ -1,8 +1,8 @@
 //! The console's files, which are part of the binary. They hold no data, so they need no login.
 
 use bytes::Bytes;
-use hyper::header::{HeaderValue, LOCATION};
 use hyper::StatusCode;
+use hyper::header::{HeaderValue, LOCATION};
 
 use crate::reply::{self, Reply};
 

@@ -8,7 +8,7 @@ use seedlog_client::topics::{configs_in, configs_request};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_handle::connections;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::survey::Survey;
 use super::topics::config_json;

@@ -1,10 +1,10 @@
 //! The brokers and the metadata quorum. Every page asks for them.
 
-use seedlog_client::cluster::{address_of, only_quorum, BrokerProblems};
+use seedlog_client::cluster::{BrokerProblems, address_of, only_quorum};
 use seedlog_core::api::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::survey::{ask, join_all, offset_json, Survey};
+use super::survey::{Survey, ask, join_all, offset_json};
 use crate::error::ApiError;
 use crate::http_request::HttpRequest;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::cluster::{Partitions, TopicPartition};
-use seedlog_client::groups::{committed_in, lag, Described};
+use seedlog_client::groups::{Described, committed_in, lag};
 use seedlog_client::queues::{self, Queues};
 use seedlog_client::response;
 use seedlog_client::topics::{Isolation, LATEST};
@@ -11,11 +11,11 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
-use seedlog_net::consumer::{all_offsets_request, Offsets};
-use serde_json::{json, Value};
+use seedlog_net::consumer::{Offsets, all_offsets_request};
+use serde_json::{Value, json};
 
-use super::survey::{ask, matches, offset_json, Survey, DESCRIBED_MAX};
-use crate::error::{check, ApiError};
+use super::survey::{DESCRIBED_MAX, Survey, ask, matches, offset_json};
+use crate::error::{ApiError, check};
 
 struct Group {
     described: Described,

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_client::cluster::{self, Disk, DiskFaults, Partitions, TopicPartition, TIMEOUT_MS};
+use seedlog_client::cluster::{self, Disk, DiskFaults, Partitions, TIMEOUT_MS, TopicPartition};
 use seedlog_client::response;
 use seedlog_client::trouble::{self, KINDS};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::DATA_LOSS;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::survey::{ask, matches, node_ids, Survey};
+use super::survey::{Survey, ask, matches, node_ids};
 use crate::client::PARTITIONS_PER_REQUEST;
-use crate::error::{check, ApiError};
+use crate::error::{ApiError, check};
 
 const TOPICS_PER_PAGE: usize = 12;
 /// The map folds a topic with more partitions. It shows the worst ones.

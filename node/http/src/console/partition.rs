@@ -1,15 +1,15 @@
 //! Why a partition is held back: the status of each replica, and the oldest open transaction.
 
-use seedlog_client::cluster::{replica_status_in, status_request, ReplicaStatus, TopicPartition};
+use seedlog_client::cluster::{ReplicaStatus, TopicPartition, replica_status_in, status_request};
 use seedlog_client::topics::topic_ref;
 use seedlog_client::transactions::open_producers;
 use seedlog_client::trouble::without_leader;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::map::{partition_json, troubles};
-use super::survey::{ask, join_all, node_ids, offset_json, Survey};
+use super::survey::{Survey, ask, join_all, node_ids, offset_json};
 use super::transactions;
 use crate::error::ApiError;
 

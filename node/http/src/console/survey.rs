@@ -4,11 +4,11 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::{poll_fn, Future};
+use std::future::{Future, poll_fn};
 use std::task::Poll;
 use std::time::Duration;
 
-use seedlog_client::cluster::{add_page, Disk, Partitions, TopicPartition};
+use seedlog_client::cluster::{Disk, Partitions, TopicPartition, add_page};
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::response;
 use seedlog_client::topics::Isolation;
@@ -20,8 +20,8 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::client::{permits, Client, PARTITIONS_PER_REQUEST};
-use crate::error::{check, ApiError};
+use crate::client::{Client, PARTITIONS_PER_REQUEST, permits};
+use crate::error::{ApiError, check};
 
 /// The longest wait for a broker.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -6,14 +6,14 @@ use seedlog_client::cluster::{Disk, TopicPartition};
 use seedlog_client::queues::is_share_config;
 use seedlog_client::topics::Isolation::{ReadCommitted, ReadUncommitted};
 use seedlog_client::topics::{
-    config_source, configs_in, configs_request, topic_ref, EARLIEST, LATEST,
+    EARLIEST, LATEST, config_source, configs_in, configs_request, topic_ref,
 };
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::map::{partition_json, troubles};
-use super::survey::{offset_json, Survey};
+use super::survey::{Survey, offset_json};
 use crate::error::ApiError;
 
 /// The size of a partition's largest replica.

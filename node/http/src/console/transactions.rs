@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_client::transactions::{age_ms, offline_coordinator, partitions, OPEN_STATES};
+use seedlog_client::transactions::{OPEN_STATES, age_ms, offline_coordinator, partitions};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_net::consumer::metadata_request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::survey::{ask, matches, Survey, DESCRIBED_MAX};
-use crate::error::{check, ApiError};
+use super::survey::{DESCRIBED_MAX, Survey, ask, matches};
+use crate::error::{ApiError, check};
 
 /// The most partitions that are named for one transaction.
 const PARTITIONS_SHOWN: usize = 8;

@@ -9,7 +9,7 @@ use crate::error::ApiError;
 use crate::format::Format;
 use crate::json::{List, Object};
 use crate::offset_check::check_position;
-use crate::scalars::{timestamp_ms, unquoted, Integer};
+use crate::scalars::{Integer, timestamp_ms, unquoted};
 
 /// The most topics or partitions in one body.
 const ITEMS_MAX: usize = 1_000;

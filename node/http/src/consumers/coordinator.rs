@@ -7,11 +7,11 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 use seedlog_net::consumer::{
-    committed_in, metadata_request, stable_offsets_request, Consumer, TopicPartition,
+    Consumer, TopicPartition, committed_in, metadata_request, stable_offsets_request,
 };
 
 use crate::client::Client;
-use crate::error::{check, ApiError};
+use crate::error::{ApiError, check};
 
 /// The wait after a heartbeat that has failed.
 const RETRY_MS: u64 = 1_000;

@@ -10,13 +10,13 @@ use seedlog_core::api::Request;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 use seedlog_net::consumer::{
-    Consumer, Member, Offsets, Subscription, TopicPartition, EARLIEST, LATEST,
+    Consumer, EARLIEST, LATEST, Member, Offsets, Subscription, TopicPartition,
 };
 
 use super::bodies::Reset;
 use super::coordinator;
 use crate::client::Client;
-use crate::error::{check, ApiError};
+use crate::error::{ApiError, check};
 use crate::page::Page;
 use crate::reader::Reader;
 use crate::registry::RecordDecoder;
@@ -75,7 +75,7 @@ impl Instance {
             None if is_assigned => {
                 return Err(wrong_state(
                     "the instance has assigned partitions, so it cannot subscribe",
-                ))
+                ));
             }
             None => {
                 let id = random::uuid().map_err(|it| ApiError::unavailable(it.to_string()))?;
@@ -181,7 +181,7 @@ impl Instance {
             (Reset::None, Some(key)) => {
                 return Err(wrong_state(&format!(
                     "{key} has no valid offset, and auto.offset.reset is none"
-                )))
+                )));
             }
         };
         self.seek(positions_at(client, keys, time).await?);

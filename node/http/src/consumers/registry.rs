@@ -6,26 +6,26 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::Method;
-use percent_encoding::{utf8_percent_encode, AsciiSet, NON_ALPHANUMERIC};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use seedlog_base::random;
 use seedlog_core::principal::Principal;
 use seedlog_net::consumer::{Subscription, TopicPartition};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 use tokio::task::spawn_local;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use super::bodies::{Creation, Offsets, Partitions, Seek, Topics};
 use super::coordinator;
-use super::instance::{positions_at, Instance};
-use crate::client::{with_retries, Client};
+use super::instance::{Instance, positions_at};
+use crate::client::{Client, with_retries};
 use crate::error::ApiError;
 use crate::format::Format;
 use crate::http_request::HttpRequest;
 use crate::json::Object;
 use crate::memory::Charge;
 use crate::path::{InstancePath, Resource};
-use crate::reader::{Reader, RECHECK};
+use crate::reader::{RECHECK, Reader};
 use crate::reply::{self, Reply};
 use crate::{guard, records};
 
@@ -120,7 +120,7 @@ impl Consumers {
         let body: Creation = http.read_optional_json().await?.unwrap_or_default();
         let name = match body.id.or(body.name) {
             Some(name) if [".", ".."].contains(&&name.0[..]) => {
-                return Err(ApiError::invalid("a path cannot hold this name"))
+                return Err(ApiError::invalid("a path cannot hold this name"));
             }
             Some(name) => name.0,
             None => random::uuid()

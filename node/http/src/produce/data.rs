@@ -110,12 +110,12 @@ fn wanted(data: Data) -> Result<Option<Wanted>, ApiError> {
         (Some(_), None, None, None) => {
             return Err(ApiError::invalid(
                 "a schema needs the type AVRO, JSONSCHEMA or PROTOBUF",
-            ))
+            ));
         }
         _ => {
             return Err(ApiError::invalid(
                 "give only one of schema, schema_id and schema_version",
-            ))
+            ));
         }
     };
     let strategy = data.subject_name_strategy;
@@ -222,7 +222,7 @@ async fn encode(
             return Err(ApiError::invalid(format!(
                 "the schema is of the type {}",
                 encoder.schema_type().name()
-            )))
+            )));
         }
         _ => Style::Native,
     };

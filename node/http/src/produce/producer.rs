@@ -10,7 +10,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::planted::Knobs;
 use seedlog_core::principal::Identity;
 use seedlog_net::proxy::{self, Action, Outcome, Submission, Ticket};
-use tokio::sync::{oneshot, Notify};
+use tokio::sync::{Notify, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 

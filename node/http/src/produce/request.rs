@@ -15,7 +15,7 @@ use serde_json::json;
 use super::producer::Producer;
 use crate::body::COPIES;
 use crate::client::with_retries;
-use crate::error::{check, ApiError};
+use crate::error::{ApiError, check};
 use crate::http_request::HttpRequest;
 use crate::memory::{Charge, Pool};
 use crate::reply::Reply;
@@ -64,20 +64,21 @@ pub fn own_producer(
     http: &HttpRequest,
     names_partition: bool,
 ) -> Result<Option<records::Producer>, ApiError> {
-    let (id, sequence) =
-        match (
-            http.header("seedlog-producer"),
-            http.header("seedlog-sequence"),
-        ) {
-            (None, None) => return Ok(None),
-            _ if !names_partition => return Err(ApiError::invalid(
+    let (id, sequence) = match (
+        http.header("seedlog-producer"),
+        http.header("seedlog-sequence"),
+    ) {
+        (None, None) => return Ok(None),
+        _ if !names_partition => {
+            return Err(ApiError::invalid(
                 "Seedlog-Producer and Seedlog-Sequence need the route /topics/TOPIC/partitions/N",
-            )),
-            (id, sequence) => (
-                id.and_then(|it| it.parse().ok()),
-                sequence.and_then(|it| it.parse().ok()),
-            ),
-        };
+            ));
+        }
+        (id, sequence) => (
+            id.and_then(|it| it.parse().ok()),
+            sequence.and_then(|it| it.parse().ok()),
+        ),
+    };
     match (id, sequence) {
         (Some(id @ 0..), Some(sequence @ 0..)) => Ok(Some((id, 0, sequence))),
         _ => Err(ApiError::invalid(

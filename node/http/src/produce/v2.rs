@@ -25,8 +25,7 @@ use crate::workers;
 const NO_SCHEMA: u16 = 42201;
 const MISFIT: u16 = 42203;
 
-const SCHEMA_ADVICE: &str =
-    "a schema needs a Content-Type such as application/vnd.kafka.avro.v2+json, or the route of \
+const SCHEMA_ADVICE: &str = "a schema needs a Content-Type such as application/vnd.kafka.avro.v2+json, or the route of \
                              version 3, on a listener with the option registry";
 const EXAMPLE: &str = r#"a body looks like {"records": [{"key": "ann", "value": {"page": "/"}}]}"#;
 
@@ -96,7 +95,7 @@ fn body_format(http: &HttpRequest) -> Result<Format, ApiError> {
             (Format::Json, Ok(Some(named)))
                 if named.style().is_some() && http.registry.is_some() =>
             {
-                return Err(ApiError::invalid(SCHEMA_ADVICE))
+                return Err(ApiError::invalid(SCHEMA_ADVICE));
             }
             (by_type, _) => by_type,
         },

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
-use hyper::body::Body;
 use hyper::StatusCode;
+use hyper::body::Body;
 use seedlog_base::config::encoding::UTF8_MARK;
 use seedlog_core::image::QuotaKind;
 use seedlog_net::records::Record;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
-use tokio::time::{sleep, timeout, timeout_at, Instant};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::data::{apply_schemas, field, register_schemas, Data, Parsed, Size};
+use super::data::{Data, Parsed, Size, apply_schemas, field, register_schemas};
 use super::headers::Headers;
 use super::producer::Producer;
 use super::request::{self, Destination, RECORDS_MAX};
@@ -25,7 +25,7 @@ use crate::error::ApiError;
 use crate::http_request::HttpRequest;
 use crate::json::{self, List, Object, Scanner};
 use crate::reply::{self, Reply};
-use crate::scalars::{timestamp_ms, Integer};
+use crate::scalars::{Integer, timestamp_ms};
 use crate::topics::cluster_id;
 
 /// The memory of one record's result, until it is sent.

@@ -12,7 +12,7 @@ use seedlog_core::principal::Identity;
 use seedlog_net::consumer::{metadata_request, topic_ref};
 use tokio::time::Instant;
 
-use crate::client::{permits, Client};
+use crate::client::{Client, permits};
 use crate::error::ApiError;
 
 /// A client's right is looked up again after at most this time.

@@ -6,7 +6,7 @@ use std::fmt;
 use seedlog_core::api::{AcknowledgeType, TopicRef};
 use seedlog_net::consumer::{Outcomes, Worker};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::worker::send_to_leader;

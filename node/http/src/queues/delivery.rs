@@ -7,8 +7,8 @@ use seedlog_client::response;
 use seedlog_core::api::AcknowledgeType::Release;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::work::{plain, PLAIN_BATCH_MAX};
-use seedlog_net::consumer::{read_acquired, Outcomes, ReadError, ReadLimits, Worker};
+use seedlog_core::work::{PLAIN_BATCH_MAX, plain};
+use seedlog_net::consumer::{Outcomes, ReadError, ReadLimits, Worker, read_acquired};
 use seedlog_net::records::Borrowed;
 use tokio::task::spawn_local;
 
@@ -16,7 +16,7 @@ use super::acknowledge::Receipt;
 use super::worker::send_to_leader;
 use crate::batches::READ_LIMITS;
 use crate::client::Client;
-use crate::error::{check, ApiError};
+use crate::error::{ApiError, check};
 use crate::format::Format;
 use crate::http_request::HttpRequest;
 use crate::reply::Reply;
@@ -89,7 +89,9 @@ impl Encoded {
         };
         offsets.extend(failed.into_iter().flat_map(|it| it.offsets));
         if let Some(first) = offsets.first() {
-            let text = format!("{topic}/{index}: cannot read offset {first}: {why}; it stays in the queue for a Kafka client");
+            let text = format!(
+                "{topic}/{index}: cannot read offset {first}: {why}; it stays in the queue for a Kafka client"
+            );
             self.error = Some(ApiError::new(ApiError::PERMANENT, text));
         }
         if part.error != ErrorCode::None {

@@ -8,4 +8,4 @@ mod receive;
 mod worker;
 
 pub(crate) use acknowledge::acknowledge;
-pub(crate) use receive::{receive, Memberships};
+pub(crate) use receive::{Memberships, receive};

@@ -9,12 +9,12 @@ use seedlog_core::api::TopicRef;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::QuotaKind;
 use seedlog_net::consumer::Worker;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use super::acknowledge::RECEIPTS_MAX;
 use super::delivery::Delivery;
 use super::worker::new_worker;
-use crate::client::{Client, BACKOFF};
+use crate::client::{BACKOFF, Client};
 use crate::error::ApiError;
 use crate::http_request::HttpRequest;
 use crate::records;

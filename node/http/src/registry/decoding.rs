@@ -12,12 +12,12 @@ use seedlog_net::records::Borrowed;
 use seedlog_schema::decoder::Decoder;
 use seedlog_schema::error::Error;
 use seedlog_schema::job::{Runner, Style};
-use seedlog_schema::wire::{unframe, SchemaId};
+use seedlog_schema::wire::{SchemaId, unframe};
 
 use super::client::RegistryClient;
 use crate::batches::{read_records, read_with_bytes};
 use crate::error::ApiError;
-use crate::shown::{record_bytes, Shown};
+use crate::shown::{Shown, record_bytes};
 use crate::workers;
 
 /// The first pass ends after so many bytes of records. A step of a search tests fewer.

@@ -7,7 +7,7 @@ use seedlog_core::api::AclOperation;
 use seedlog_schema::error::Error;
 use seedlog_schema::job::Style;
 use seedlog_schema::schema::{Schema, SchemaType};
-use seedlog_schema::state::{check_subject, Deleted, Proposal, Version, VersionName};
+use seedlog_schema::state::{Deleted, Proposal, Version, VersionName, check_subject};
 use seedlog_schema::wire::SchemaId;
 
 use super::client::RegistryClient;

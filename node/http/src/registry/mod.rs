@@ -14,7 +14,7 @@ mod store;
 mod views;
 
 pub use client::{Registry, RegistryClient};
-pub use decoding::{read_decoded, Decoding, RecordDecoder};
+pub use decoding::{Decoding, RecordDecoder, read_decoded};
 pub use encoding::{RecordEncoder, SchemaChoice};
 
 pub const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";

@@ -6,7 +6,7 @@ use seedlog_schema::error::{Error, Result};
 use tokio::sync::oneshot;
 
 use crate::client::Client;
-use crate::error::{needs, ApiError};
+use crate::error::{ApiError, needs};
 
 /// The name of the API in the audit log.
 const API: &str = "SchemaRegistry";

@@ -1,15 +1,15 @@
 //! Gives the requests their turns with a child process.
 
 use std::cell::OnceCell;
-use std::sync::mpsc::{channel, Receiver, RecvTimeoutError, Sender};
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use seedlog_core::principal::Principal;
 use seedlog_schema::error::{Error, Result};
 use seedlog_schema::job::{Converted, Job, Runner};
 use seedlog_schema::process::Process;
-use tokio::sync::{oneshot, Mutex};
+use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
 
 use crate::memory::UserLocks;

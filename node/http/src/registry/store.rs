@@ -12,7 +12,7 @@ use std::time::Duration;
 use seedlog_base::logging::line::Line;
 use seedlog_base::random;
 use seedlog_client::clock::now_ms;
-use seedlog_client::error::{first_error, ClientError};
+use seedlog_client::error::{ClientError, first_error};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
@@ -20,14 +20,14 @@ use seedlog_core::image::SCHEMAS_TOPIC;
 use seedlog_core::principal::Identity;
 use seedlog_handle::brokers::{Brokers, CLIENT_ID};
 use seedlog_net::consumer::{
-    fetch_request, list_offsets_request, topic_fetch, topic_ref, Isolation, TopicPartition, LATEST,
+    Isolation, LATEST, TopicPartition, fetch_request, list_offsets_request, topic_fetch, topic_ref,
 };
 use seedlog_net::records;
 use seedlog_schema::error::{Error, Result};
 use seedlog_schema::schema::Guid;
 use seedlog_schema::state::{Decision, Moment, Record, State, Token};
 use tokio::sync::Mutex;
-use tokio::time::{sleep, timeout_at, Instant};
+use tokio::time::{Instant, sleep, timeout_at};
 use tracing::Level;
 
 use crate::batches::read_records;
@@ -176,12 +176,12 @@ impl Store {
         let topics = match self.call(Request::Fetch(request)).await {
             Ok(Response::Fetch(it)) => it.topics,
             Err(ErrorCode::OffsetOutOfRange) if offset == 0 => {
-                return Err(unreadable(0, "the log begins later"))
+                return Err(unreadable(0, "the log begins later"));
             }
             other => {
                 return Err(failure(
                     other.err().unwrap_or(ErrorCode::UnknownServerError),
-                ))
+                ));
             }
         };
         for fetched in topics.iter().flat_map(|it| &it.partitions) {
@@ -404,7 +404,7 @@ impl Store {
             {
                 Ok(()) => {}
                 Err(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge) => {
-                    return Err(Error::too_large("the broker's journal is too small for it"))
+                    return Err(Error::too_large("the broker's journal is too small for it"));
                 }
                 Err(error) => {
                     cause = failure(error);

@@ -2,10 +2,10 @@
 
 use seedlog_schema::error::{Error, Result};
 use seedlog_schema::schema::{Guid, Reference, SchemaType};
-use seedlog_schema::state::{check_subject, Config, Level, Proposal, Version};
+use seedlog_schema::state::{Config, Level, Proposal, Version, check_subject};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::json::{List, Map, Object};
 

@@ -15,13 +15,13 @@ use seedlog_client::position::Position;
 use seedlog_core::api::{AclOperation, Request, TopicMetadata};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_net::consumer::{fetch_request, topic_fetch, topic_ref, LATEST};
+use seedlog_net::consumer::{LATEST, fetch_request, topic_fetch, topic_ref};
 use serde::Deserialize;
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
 
 use crate::client::Client;
-use crate::error::{needs_on_topic, ApiError};
+use crate::error::{ApiError, needs_on_topic};
 use crate::format::Format;
 use crate::http_request::{HttpRequest, IsolationLevel};
 use crate::json::List;

@@ -6,13 +6,13 @@ use std::collections::VecDeque;
 
 use seedlog_client::filter::Filter;
 use seedlog_core::api::PartitionFetched;
-use seedlog_core::batch::{parse_header, BatchHeader};
+use seedlog_core::batch::{BatchHeader, parse_header};
 use seedlog_net::consumer::TopicPartition;
 
 use crate::error::ApiError;
 use crate::format::Format;
 use crate::page;
-use crate::registry::{read_decoded, Decoding};
+use crate::registry::{Decoding, read_decoded};
 use crate::shown::Shown;
 
 /// The most bytes that a step fetches, beyond one batch. Larger steps raise the latency of producers.

@@ -12,13 +12,13 @@ use seedlog_core::api::{PartitionFetched, Request};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 use seedlog_core::image::QuotaKind;
-use seedlog_net::consumer::{fetch_request, topic_fetch, topic_ref, TopicPartition, EARLIEST};
+use seedlog_net::consumer::{EARLIEST, TopicPartition, fetch_request, topic_fetch, topic_ref};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 
-use super::range::{Order, Query, Range, MATCH_BYTES};
-use crate::client::{with_retries, Client};
-use crate::error::{check, ApiError};
+use super::range::{MATCH_BYTES, Order, Query, Range};
+use crate::client::{Client, with_retries};
+use crate::error::{ApiError, check};
 use crate::http_request::{HttpRequest, Limits};
 use crate::registry::{Decoding, RecordDecoder};
 use crate::workers;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use seedlog_core::batch::{BatchHeader, HEADER_LEN};
 use seedlog_core::codec::Malformed;
-use seedlog_core::image::{decode_records, Image};
+use seedlog_core::image::{Image, decode_records};
 use seedlog_core::log::Log;
 use seedlog_net::records;
 

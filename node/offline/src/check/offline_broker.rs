@@ -12,11 +12,11 @@ use seedlog_core::contract::peer::VoterSet;
 use seedlog_core::contract::{Effects, Halt, HaltCause, Input, Origin, ShardEvent};
 use seedlog_core::ids::{ConnId, RequestId, ShardId};
 use seedlog_core::principal::Identity;
-use seedlog_core::shard::{shards_to_run, Shard};
+use seedlog_core::shard::{Shard, shards_to_run};
 use seedlog_core::time::{Instant, Now};
 use seedlog_core::work;
 use seedlog_disk::data_dir::DataDir;
-use seedlog_disk::shard_config::{shard_config, JournalSize};
+use seedlog_disk::shard_config::{JournalSize, shard_config};
 
 use super::error::{CheckError, Refusal};
 use super::overlay::Overlay;
@@ -118,7 +118,7 @@ impl OfflineBroker {
                 // that nothing is lost.
                 Ok(())
                 | Err(Refusal::Halted(HaltCause::OtherVoters | HaltCause::ShardCountFixed(_))) => {
-                    return Ok(())
+                    return Ok(());
                 }
                 Err(refusal) => return Err(refusal),
             }

@@ -161,7 +161,7 @@ impl Overlay {
                 let path = self.root.join(name);
                 let found = match fs::metadata(&path) {
                     Ok(found) if !found.is_file() => {
-                        return Err(seedlog_disk::handle::not_a_file(name))
+                        return Err(seedlog_disk::handle::not_a_file(name));
                     }
                     Ok(found) => Some(Changed {
                         base: Some(path),

@@ -5,7 +5,7 @@ use seedlog_core::api::{PerTopic, Request, Response, TopicRef};
 use seedlog_core::batch;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::Isolation::ReadUncommitted;
-use seedlog_net::consumer::{fetch_request, list_offsets_request, topic_fetch, TopicPartition};
+use seedlog_net::consumer::{TopicPartition, fetch_request, list_offsets_request, topic_fetch};
 
 use super::error::Refusal;
 use super::offline_broker::OfflineBroker;

@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 
 use bytes::Bytes;
-use seedlog_core::batch::{parse_bare_header, BatchHeader};
+use seedlog_core::batch::{BatchHeader, parse_bare_header};
 use seedlog_core::log::{Log, SegmentVerifier, Verified};
 
 use super::overlay::Overlay;

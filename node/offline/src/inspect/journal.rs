@@ -12,7 +12,7 @@ use seedlog_core::batch;
 use seedlog_core::codec::{Form, Malformed, Reader};
 use seedlog_core::format::frame::{Frame, JournalRecord};
 use seedlog_core::format::ring::{
-    BlockHeader, BLOCK_HEADER, FILE_MAGIC, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
+    BLOCK_HEADER, BlockHeader, FILE_MAGIC, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
 
 use super::segment::{describe_batch, describe_marker};

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use seedlog_client::records::DECOMPRESSED_BYTES_MAX;
-use seedlog_core::batch::{self, AbortedRange, BatchHeader, Marker, HEADER_LEN};
+use seedlog_core::batch::{self, AbortedRange, BatchHeader, HEADER_LEN, Marker};
 use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use seedlog_core::work::plain;
 use seedlog_core::{group, transaction};

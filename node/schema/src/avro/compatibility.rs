@@ -54,7 +54,7 @@ impl Comparison<'_> {
         match self.verdicts.get(&(reader, writer)) {
             Some(true) => return true,
             Some(false) => {
-                return self.fail(place, format!("{} has changed", self.writer[writer].name))
+                return self.fail(place, format!("{} has changed", self.writer[writer].name));
             }
             None => self.verdicts.insert((reader, writer), true),
         };

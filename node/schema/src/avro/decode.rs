@@ -1,12 +1,12 @@
 //! Turns an Avro record into JSON.
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use num_bigint::{BigInt, Sign};
 use serde::Serialize;
 
-use super::types::{Decimal, Kind, Schema, Type, TypeId};
 use super::DEPTH_MAX;
-use crate::job::{Converted, Style, JSON_BYTES_MAX};
+use super::types::{Decimal, Kind, Schema, Type, TypeId};
+use crate::job::{Converted, JSON_BYTES_MAX, Style};
 use crate::wire::read_zigzag;
 
 type Decoded<T = ()> = Result<T, String>;

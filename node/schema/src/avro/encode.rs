@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use num_bigint::{BigInt, Sign};
 use serde::Deserialize;
-use serde_json::value::{to_raw_value, RawValue};
+use serde_json::value::{RawValue, to_raw_value};
 
-use super::types::{Decimal, Field, Kind, Schema, Type, TypeId};
 use super::DEPTH_MAX;
-use crate::job::{Converted, Style, JSON_BYTES_MAX};
+use super::types::{Decimal, Field, Kind, Schema, Type, TypeId};
+use crate::job::{Converted, JSON_BYTES_MAX, Style};
 use crate::json_text::excerpt;
 use crate::wire::{read_zigzag, write_zigzag};
 

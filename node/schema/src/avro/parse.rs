@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use super::types::{Decimal, Field, Kind, Schema, Type, TypeId, PRECISION_MAX};
+use super::types::{Decimal, Field, Kind, PRECISION_MAX, Schema, Type, TypeId};
 use crate::job::Source;
 use crate::json_text::{compact, excerpt, parse, without_bom, without_comments};
 
@@ -215,7 +215,9 @@ impl Parser {
         let is_valid = name.starts_with(|it: char| it.is_alphabetic() || it == '_')
             && name.chars().all(|it| it.is_alphanumeric() || it == '_');
         if !is_valid {
-            let why = format!("the name {name:?} must begin with a letter or _, and have only letters, digits and _");
+            let why = format!(
+                "the name {name:?} must begin with a letter or _, and have only letters, digits and _"
+            );
             self.schema.flaw.get_or_insert(why);
         }
     }
@@ -230,7 +232,7 @@ impl Parser {
         let name = text(take(&mut object, "type")?, "type")?;
         let kind = match &name[..] {
             "record" | "error" | "enum" | "fixed" => {
-                return self.definition(&name, object, namespace)
+                return self.definition(&name, object, namespace);
             }
             "array" => Kind::Array(self.any(take(&mut object, "items")?, namespace)?),
             "map" => Kind::Map(self.any(take(&mut object, "values")?, namespace)?),

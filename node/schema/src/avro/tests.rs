@@ -32,7 +32,9 @@ fn a_file_as_people_save_it_is_stored_like_a_clean_one() {
 fn the_normal_form_ignores_spelling_and_keeps_meaning() {
     let normal = |it: &Schema| parsed(it).normal;
     let inner = r#"{"type":"enum","name":"a.E","symbols":["X"]}"#;
-    let inline = avro("{'name':'R','namespace':'a','type':'record','fields':[{'name':'e','type':{'type':'enum','name':'E','symbols':['X']}},{'name':'s','type':{'type':'string'}}]}");
+    let inline = avro(
+        "{'name':'R','namespace':'a','type':'record','fields':[{'name':'e','type':{'type':'enum','name':'E','symbols':['X']}},{'name':'s','type':{'type':'string'}}]}",
+    );
     let text = r#"{"type":"record","name":"a.R","fields":[{"type":"E","name":"e"},{"name":"s","type":"string"}]}"#;
     assert_eq!(
         normal(&inline),

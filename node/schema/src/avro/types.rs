@@ -137,7 +137,7 @@ impl Schema {
                 return branches
                     .iter()
                     .map(|it| self.normal(*it, defined))
-                    .collect()
+                    .collect();
             }
             Kind::Array(items) => ("array", Some(("items", self.normal(*items, defined)))),
             Kind::Map(values) => ("map", Some(("values", self.normal(*values, defined)))),

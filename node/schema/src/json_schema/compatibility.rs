@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::documents::{entries, Targets};
-use super::keywords::*;
 use super::Schema;
+use super::documents::{Targets, entries};
+use super::keywords::*;
 use crate::json_text::excerpt;
 
 /// The limits that only apply to one type. Those that begin with `max` may rise, and the others may fall.
@@ -58,11 +58,7 @@ struct Comparison<'a> {
 }
 
 fn demand(holds: bool, why: impl FnOnce() -> String) -> Verdict {
-    if holds {
-        Ok(())
-    } else {
-        Err(why())
-    }
+    if holds { Ok(()) } else { Err(why()) }
 }
 
 fn branches(schema: &Value) -> impl Iterator<Item = &[Value]> {

@@ -9,7 +9,7 @@ mod tests;
 use boon::{Compiler, Draft, ErrorKind, SchemaIndex, Schemas, ValidationError};
 use regex::Regex;
 use serde::de::IgnoredAny;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 pub use compatibility::compare;
 

@@ -252,7 +252,9 @@ fn combinations_may_only_widen() {
 #[test]
 fn a_ref_is_followed_also_in_a_circle_and_into_a_reference() {
     let list = |of| {
-        format!("'$ref':'#/definitions/n','definitions':{{'n':{{'properties':{{'next':{{'$ref':'#'}},'v':{{'type':'{of}'}}}}}}}}")
+        format!(
+            "'$ref':'#/definitions/n','definitions':{{'n':{{'properties':{{'next':{{'$ref':'#'}},'v':{{'type':'{of}'}}}}}}}}"
+        )
     };
     let anchored = "'items':{'$ref':'#it'},'definitions':{'a':{'$id':'#it','type':'integer'}}";
     assert_widens(&[
@@ -323,8 +325,10 @@ fn a_record_is_validated_when_it_is_written() {
         encoded(&schema, Plain, "{ \"n\": 12345678901234567890 }"),
         Ok(b"{\"n\":12345678901234567890}".into())
     );
-    assert!(encoded(&schema, Plain, "{\"n\":\"1\"}")
-        .is_err_and(|it| it.contains("at '/n': want integer")));
+    assert!(
+        encoded(&schema, Plain, "{\"n\":\"1\"}")
+            .is_err_and(|it| it.contains("at '/n': want integer"))
+    );
     assert_eq!(
         decoded(&schema, Plain, b"{\"n\":\n\"1\"}"),
         Ok("{\"n\":\"1\"}".into())
@@ -356,7 +360,9 @@ fn what_confluents_parser_takes_can_be_registered() {
     ] {
         parsed(&json(text));
     }
-    let generic = json("{'$id':'My Order','items':{'$ref':'#/definitions/List<Foo>'},'definitions':{'List<Foo>':{'type':'null'}}}");
+    let generic = json(
+        "{'$id':'My Order','items':{'$ref':'#/definitions/List<Foo>'},'definitions':{'List<Foo>':{'type':'null'}}}",
+    );
     assert_eq!(
         ["[null]", "[1]"].map(|it| encoded(&generic, Plain, it).is_ok()),
         [true, false]

@@ -66,13 +66,20 @@ fn google_type(name: &str) -> Option<String> {
             "CALENDAR_PERIOD_UNSPECIFIED, DAY, WEEK, FORTNIGHT, MONTH, QUARTER, HALF, YEAR",
         ),
         "color" => {
-            import("wrappers") + &message("Color", "float red, float green, float blue, google.protobuf.FloatValue alpha")
+            import("wrappers")
+                + &message(
+                    "Color",
+                    "float red, float green, float blue, google.protobuf.FloatValue alpha",
+                )
         }
         "date" => message("Date", "int32 year, int32 month, int32 day"),
         "datetime" => format!(
             "{} message DateTime {{ {} oneof time_offset {{ {} }} }} {}",
             import("duration"),
-            numbered("int32 year, int32 month, int32 day, int32 hours, int32 minutes, int32 seconds, int32 nanos", 1),
+            numbered(
+                "int32 year, int32 month, int32 day, int32 hours, int32 minutes, int32 seconds, int32 nanos",
+                1
+            ),
             numbered("google.protobuf.Duration utc_offset, TimeZone time_zone", 8),
             message("TimeZone", "string id, string version"),
         ),
@@ -81,11 +88,17 @@ fn google_type(name: &str) -> Option<String> {
             "DAY_OF_WEEK_UNSPECIFIED, MONDAY, TUESDAY, WEDNESDAY, THURSDAY, FRIDAY, SATURDAY, SUNDAY",
         ),
         "decimal" => message("Decimal", "string value"),
-        "expr" => message("Expr", "string expression, string title, string description, string location"),
+        "expr" => message(
+            "Expr",
+            "string expression, string title, string description, string location",
+        ),
         "fraction" => message("Fraction", "int64 numerator, int64 denominator"),
         "interval" => {
             import("timestamp")
-                + &message("Interval", "google.protobuf.Timestamp start_time, google.protobuf.Timestamp end_time")
+                + &message(
+                    "Interval",
+                    "google.protobuf.Timestamp start_time, google.protobuf.Timestamp end_time",
+                )
         }
         "latlng" => message("LatLng", "double latitude, double longitude"),
         "localized_text" => message("LocalizedText", "string text, string language_code"),
@@ -107,7 +120,10 @@ fn google_type(name: &str) -> Option<String> {
              repeated string recipients, string organization",
         ),
         "quaternion" => message("Quaternion", "double x, double y, double z, double w"),
-        "timeofday" => message("TimeOfDay", "int32 hours, int32 minutes, int32 seconds, int32 nanos"),
+        "timeofday" => message(
+            "TimeOfDay",
+            "int32 hours, int32 minutes, int32 seconds, int32 nanos",
+        ),
         _ => return None,
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use prost_reflect::prost::encoding::string;
 use prost_reflect::prost::{DecodeError, Message};
 use prost_reflect::{DynamicMessage, FileDescriptor, MessageDescriptor, ReflectMessage};
@@ -10,7 +10,7 @@ use protox::file::{File, FileResolver, GoogleFileResolver};
 use protox::{Compiler, Error};
 
 use super::built_in;
-use super::print::{print, Form};
+use super::print::{Form, print};
 use crate::job::Source;
 use crate::json_text::without_bom;
 

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::FieldDescriptorProto;
+use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind,
     MessageDescriptor, ServiceDescriptor, Syntax, Value,
@@ -243,14 +243,14 @@ impl Printer {
         let own = is_in_place.then(|| pending.pop_front()).flatten();
         let text = match (own, field.proto.r#type() == Type::Group) {
             (Some(group), true) => {
-                return self.message(&format!("{label}group {} {end}", group.name()), &group)
+                return self.message(&format!("{label}group {} {end}", group.name()), &group);
             }
             (Some(entry), false) => {
                 let types = Vec::from_iter(entry.fields().map(|it| type_name(&it.kind())));
                 format!("map<{}> {name} {end};", types.join(", "))
             }
             (None, true) if self.form != Form::Normal => {
-                return Err(format!("the group {name} is out of order"))
+                return Err(format!("the group {name} is out of order"));
             }
             (None, true) => format!("{label}group {} {name} {end};", type_name(&field.kind)),
             (None, false) => format!("{label}{} {name} {end};", type_name(&field.kind)),

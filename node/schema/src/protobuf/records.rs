@@ -9,7 +9,7 @@ use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage, Serialize
 use serde_json::value::RawValue;
 
 use super::compile::Schema;
-use crate::job::{Converted, Style, JSON_BYTES_MAX};
+use crate::job::{Converted, JSON_BYTES_MAX, Style};
 use crate::wire::{read_zigzag, write_zigzag};
 
 /// In plain JSON this field names any message but the first, as it names that of an `Any`.

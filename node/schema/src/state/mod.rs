@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 pub use change::{Change, Moment, Record, Token};
 pub use decide::Decision;
-pub use queries::{check_subject, Deleted, Version, VersionName};
+pub use queries::{Deleted, Version, VersionName, check_subject};
 pub use registration::{Candidate, Proposal, Verdict};
 pub use settings::{Config, Level, Mode, Settings};
 

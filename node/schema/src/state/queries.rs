@@ -174,7 +174,11 @@ impl State {
     }
 
     /// The versions whose schemas refer to this one.
-    pub fn referrers(&self, of: &Version, deleted: Deleted) -> impl Iterator<Item = Version> + use<'_> {
+    pub fn referrers(
+        &self,
+        of: &Version,
+        deleted: Deleted,
+    ) -> impl Iterator<Item = Version> + use<'_> {
         let entry = self
             .subjects
             .get(&of.subject)

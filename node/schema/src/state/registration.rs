@@ -319,7 +319,7 @@ impl State {
                     return Ok(Decision {
                         change: None,
                         answer,
-                    })
+                    });
                 }
                 Some(it) => it.version,
                 None => wanted.map_or_else(|| self.next_version(subject), Ok)?,

@@ -90,8 +90,7 @@ impl FromStr for Level {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Level, Error> {
-        let message =
-            "Invalid compatibility level. Valid values are none, backward, forward, full, \
+        let message = "Invalid compatibility level. Valid values are none, backward, forward, full, \
                        backward_transitive, forward_transitive, and full_transitive";
         by_name(text).map_err(|_| Error::new(Error::INVALID_LEVEL, message))
     }

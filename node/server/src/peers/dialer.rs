@@ -10,12 +10,12 @@ use std::time::Duration;
 use seedlog_base::logging::line::Line;
 use seedlog_base::logging::rate_limit::{LogOnce, RateLimited};
 use seedlog_base::logging::writer::log;
-use seedlog_base::stream::{is_protocol_error, Stream};
+use seedlog_base::stream::{Stream, is_protocol_error};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::Mutex;
-use tokio::time::{timeout, Instant};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::time::{Instant, timeout};
 use tracing::Level;
 
 use super::handshake::HANDSHAKE_TIMEOUT;

@@ -1,11 +1,11 @@
 //! Tests that TLS records without plaintext cannot hold a thread, on a peer's connection or on a client's.
 
-use std::future::{poll_fn, Future};
+use std::future::{Future, poll_fn};
 use std::io::{ErrorKind, Write};
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
-use ring::aead::{Aad, LessSafeKey, Nonce, UnboundKey, AES_256_GCM};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::hmac;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{
@@ -14,7 +14,7 @@ use rustls::{
 };
 use seedlog_base::config::store::provider;
 use seedlog_base::stream::Stream;
-use seedlog_base::transport::{handshake, Transport};
+use seedlog_base::transport::{Transport, handshake};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 

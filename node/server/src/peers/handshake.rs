@@ -12,10 +12,10 @@ use bytes::{BufMut, Bytes};
 use hmac::{Hmac, KeyInit, Mac};
 use rustix::net::sockopt;
 use seedlog_base::config::cluster_key::Key;
-use seedlog_base::stream::{protocol_error, Stream};
+use seedlog_base::stream::{Stream, protocol_error};
 use seedlog_core::codec::Malformed;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_net::peer::{frame_len, Hello, HEADER_LEN, HELLO_BYTES_MAX};
+use seedlog_net::peer::{HEADER_LEN, HELLO_BYTES_MAX, Hello, frame_len};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
@@ -31,8 +31,7 @@ const DIALER: &[u8] = b"seedlog dialer";
 const LISTENER: &[u8] = b"seedlog listener";
 const WRONG_PROOF: &str =
     "its cluster key differs from this broker's, or a relay has changed the connection";
-const NO_TLS: &str =
-    "it does not offer TLS, and this broker has --peer-tls required; it runs an older build or has --peer-tls off";
+const NO_TLS: &str = "it does not offer TLS, and this broker has --peer-tls required; it runs an older build or has --peer-tls off";
 
 /// The identity that a node presents to its peers.
 #[derive(Clone, Debug)]

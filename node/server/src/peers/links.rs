@@ -9,15 +9,15 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::Input;
+use seedlog_core::contract::peer::Datagram;
 use seedlog_core::ids::{NodeId, ShardId};
 use seedlog_handle::event::Event;
 use seedlog_handle::status::PeerLinks;
 use seedlog_net::peer::encode;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
-use tokio::sync::{watch, Mutex, Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore, watch};
 
 use super::handshake::{Identity, LinkId};
 

@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog_base::logging::rate_limit::{LogOnce, RateLimited};
-use seedlog_base::stream::{is_protocol_error, protocol_error, Stream};
+use seedlog_base::stream::{Stream, is_protocol_error, protocol_error};
 use seedlog_core::ids::NodeId;
-use seedlog_net::peer::{decode, Hello};
+use seedlog_net::peer::{Hello, decode};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{yield_now, AbortHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinSet, yield_now};
 use tokio::time::{sleep, timeout};
 use tracing::Level;
 
-use super::handshake::{malformed, read_frame, LinkId, HANDSHAKE_TIMEOUT};
+use super::handshake::{HANDSHAKE_TIMEOUT, LinkId, malformed, read_frame};
 use super::links::{Link, Peers};
 
 /// The maximum number of unauthenticated connections. The oldest is closed first, so silent ones cannot keep a peer

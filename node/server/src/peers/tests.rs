@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use seedlog_base::config::cluster_key::Key;
 use seedlog_base::stream::Stream;
-use seedlog_core::contract::peer::{Address, Datagram, Forwarded, PeerMessage, QUORUM_SHARD};
 use seedlog_core::contract::Input;
+use seedlog_core::contract::peer::{Address, Datagram, Forwarded, PeerMessage, QUORUM_SHARD};
 use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_handle::event::Event;
 use seedlog_net::peer::{decode, encode};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
-use super::handshake::{read_frame, LinkId};
+use super::handshake::{LinkId, read_frame};
 use super::links::Serving;
 use super::*;
 
@@ -143,10 +143,12 @@ async fn another_key_is_refused_at_both_ends() {
         .two
         .dial_handshake(&mut stream, TO_ONE, SHARDS)
         .await;
-    assert!(result
-        .expect_err("refused")
-        .to_string()
-        .contains("cluster key"));
+    assert!(
+        result
+            .expect_err("refused")
+            .to_string()
+            .contains("cluster key")
+    );
     let _ = stream.write_all(&encode(&datagram(2, 1, 1)).concat()).await;
     soon(stream.read_u8()).await.expect_err("closed");
     assert!(fixture.events.is_empty());

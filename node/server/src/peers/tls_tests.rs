@@ -5,13 +5,13 @@ use std::io;
 use seedlog_base::stream::Stream;
 use seedlog_core::ids::NodeId;
 use seedlog_handle::event::Event;
-use seedlog_net::peer::{encode, Hello, HELLO_BYTES_MAX};
-use tokio::io::{copy, copy_bidirectional, AsyncReadExt, AsyncWriteExt};
+use seedlog_net::peer::{HELLO_BYTES_MAX, Hello, encode};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::handshake::read_frame;
-use super::tests::{datagram, soon, Fixture, SHARDS, TO_ONE};
-use super::{tls, Identity, PeerTls};
+use super::tests::{Fixture, SHARDS, TO_ONE, datagram, soon};
+use super::{Identity, PeerTls, tls};
 
 /// The two ends of a new connection.
 async fn pair() -> (Stream, Stream) {

@@ -236,11 +236,13 @@ fn only_a_transaction_is_made_to_abort() {
     (request.transactional_id, request.knows_abortable) = (Some("id".into()), true);
     let response = call_at(to, &Request::Produce(request));
     assert_eq!(error_in(&response), ErrorCode::TransactionAbortable);
-    assert!(cluster
-        .report()
-        .expect("read")
-        .to_string()
-        .contains("tried    1 abort"));
+    assert!(
+        cluster
+            .report()
+            .expect("read")
+            .to_string()
+            .contains("tried    1 abort")
+    );
 }
 
 #[test]

@@ -2,13 +2,13 @@
 
 use std::io::{BufRead, BufReader, Write};
 
-use base64::prelude::{Engine, BASE64_STANDARD};
-use serde_json::{json, Value};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
 
 use super::tail::Tail;
 use super::web::*;
 use crate::process::*;
-use crate::security::{Site, BOOTSTRAP, PASSWORD};
+use crate::security::{BOOTSTRAP, PASSWORD, Site};
 use crate::tls::{Authority, FILES};
 use crate::tokens::Issuer;
 
@@ -103,14 +103,15 @@ pub fn secured(site: &Site) -> (impl Fn(&str) -> String + use<>, Vec<Web>) {
 
 /// The flag with which a command logs in as this user.
 pub fn login_flag(site: &Site, user: &str) -> String {
-    let login = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={user}\nsasl.password={PASSWORD}\n");
+    let login = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={user}\nsasl.password={PASSWORD}\n"
+    );
     site.write(user, &login);
     format!("--command-config {}", site.0.join(user).display())
 }
 
 pub fn secured_brokers(site: &Site) -> (Broker, Vec<Web>) {
-    let listeners =
-        "--listener http://127.0.0.1:0?sasl=PLAIN&console&admin --listener admin://127.0.0.1:0?sasl=PLAIN";
+    let listeners = "--listener http://127.0.0.1:0?sasl=PLAIN&console&admin --listener admin://127.0.0.1:0?sasl=PLAIN";
     let (mut broker, webs) = brokers(site, 3, &format!("{listeners} {BOOTSTRAP}"));
     let log = site.logged(&["event=starting"]);
     let mut ports = log

@@ -5,12 +5,12 @@ use std::net::TcpStream;
 
 use seedlog_core::api::{InitProducerIdRequest, Request};
 use seedlog_net::client::Connection;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::access::{as_user, secured};
 use super::web::*;
 use crate::process::*;
-use crate::security::{Site, PASSWORD};
+use crate::security::{PASSWORD, Site};
 
 /// Sends a request to a path below the cluster.
 pub fn ask(web: &Web, line: &str, body: &Value) -> Answer {

@@ -1,12 +1,12 @@
 //! Tests of what a client of Confluent's REST Proxy expects of the admin routes.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::access::{as_user, secured};
 use super::admin::ask;
 use super::web::*;
 use crate::process::*;
-use crate::security::{Site, PASSWORD};
+use crate::security::{PASSWORD, Site};
 
 /// Follows a URL of a response.
 fn follow(web: &Web, url: &str) -> Value {
@@ -120,9 +120,11 @@ fn each_link_leads_to_a_list_with_the_rights_of_the_client() {
             "{link}"
         );
     }
-    assert!(related(&admin, &cluster["broker_configs"])
-        .to_string()
-        .contains("super.users"));
+    assert!(
+        related(&admin, &cluster["broker_configs"])
+            .to_string()
+            .contains("super.users")
+    );
     assert_eq!(
         related(&ann, &cluster["consumer_groups"])["data"],
         json!([])

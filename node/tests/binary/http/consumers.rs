@@ -1,6 +1,6 @@
 //! Tests of consumer instances.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::web::*;
 use crate::process::*;

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use seedlog_core::api::*;
 use seedlog_core::message;
 use seedlog_net::consumer::topic_ref;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::access::{as_user, secured};
 use super::admin::ask;
@@ -14,7 +14,7 @@ use super::queues::{acknowledge, receive, with_jobs};
 use super::web::*;
 use crate::operate::{racked, run, tried, wait_for_output};
 use crate::process::*;
-use crate::security::{Site, PASSWORD};
+use crate::security::{PASSWORD, Site};
 
 const RESEND: &str = "POST consumer-groups:resend";
 const COPIES: &str =
@@ -175,8 +175,10 @@ fn letters_go_back_once_from_the_command_line_and_over_http() {
         [json!([{"topic_name": "t", "records": 2}]), json!([])]
     );
     assert_eq!(topic(), "0 1 2 3 1 2 3 1 ");
-    assert!(client_refused(&broker, &words("group resend g.resend"))
-        .contains("errors.deadletterqueue.topic.name"));
+    assert!(
+        client_refused(&broker, &words("group resend g.resend"))
+            .contains("errors.deadletterqueue.topic.name")
+    );
 }
 
 /// Returns the output of a resend that leaves letters waiting.
@@ -283,10 +285,12 @@ fn a_resend_waits_for_the_uncommitted_write_of_an_earlier_one() {
         |it| it.contains("delivery_count: 2"),
     );
     send(&two, "-CONT");
-    assert!([earlier, resend]
-        .map(ended)
-        .iter()
-        .all(|it| it.status.success()));
+    assert!(
+        [earlier, resend]
+            .map(ended)
+            .iter()
+            .all(|it| it.status.success())
+    );
     assert_eq!(log_end(&one), 2);
 }
 

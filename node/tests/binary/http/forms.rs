@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use flate2::write::GzEncoder;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::web::*;
 use crate::process::*;

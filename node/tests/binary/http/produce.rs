@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 
 use flate2::write::GzEncoder;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::web::*;
 use crate::process::*;
@@ -41,11 +41,12 @@ fn any_broker_writes_where_a_kafka_client_would() {
                 (&record["key"], &record["value"]),
                 (&json!(key), &json!("http"))
             );
-            assert!(all
-                .as_array()
-                .expect("records")
-                .iter()
-                .any(|it| it["key"] == key && it["value"] == "kafka"));
+            assert!(
+                all.as_array()
+                    .expect("records")
+                    .iter()
+                    .any(|it| it["key"] == key && it["value"] == "kafka")
+            );
         }
     }
     let own = webs[0].post("/producers", json!({})).ok();

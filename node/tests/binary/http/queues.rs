@@ -1,12 +1,12 @@
 //! Tests of workers over HTTP.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::access::{as_user, secured};
 use super::web::*;
 use crate::operate::run;
 use crate::process::*;
-use crate::security::{Site, PASSWORD};
+use crate::security::{PASSWORD, Site};
 
 const RECEIVE: &str = "POST /queues/g/topics/t/receive";
 const ACKNOWLEDGE: &str = "/queues/g/acknowledge";

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::access::{as_user, login_flag, secured_brokers};
 use super::admin::ask;
@@ -11,7 +11,7 @@ use super::web::*;
 use crate::access::assert_fails;
 use crate::operate::{succeeds, tried};
 use crate::process::*;
-use crate::security::{Site, PASSWORD};
+use crate::security::{PASSWORD, Site};
 
 struct Cluster {
     broker: Broker,

@@ -1,6 +1,6 @@
 //! Tests of the routes that read and search a whole topic.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::tail::Tail;
 use super::web::*;

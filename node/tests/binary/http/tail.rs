@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpStream;
 
 use seedlog_core::api::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::web::*;
 use crate::process::*;

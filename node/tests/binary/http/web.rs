@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Stdio};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::process::*;
 use crate::security::Site;

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use seedlog_sim::campaign::{cpu_seconds, JUDGED_FROM};
+use seedlog_sim::campaign::{JUDGED_FROM, cpu_seconds};
 use seedlog_sim::cluster::{self, Findings, Options, Plan};
 use seedlog_sim::run::Run;
 use seedlog_sim::scenario::read_text;
@@ -18,7 +18,7 @@ use serde_json::json;
 use super::hashes::{self, Hashes};
 use super::one::{self, outcome, write_file};
 use crate::cli::say::say;
-use crate::cli::which::{mode, range, Shape, Which};
+use crate::cli::which::{Shape, Which, mode, range};
 
 /// The time spent on shrinking the first failure of each rule.
 const SHRINK_BUDGET: Duration = Duration::from_secs(120);

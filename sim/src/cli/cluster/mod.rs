@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use seedlog_sim::campaign::side_by_side;
-use seedlog_sim::cluster::{self, planted, Options, Plan, TRACE_KINDS};
+use seedlog_sim::cluster::{self, Options, Plan, TRACE_KINDS, planted};
 use seedlog_sim::scenario::read_text;
 
 use super::say::say;

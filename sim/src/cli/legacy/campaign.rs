@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use seedlog_sim::campaign::{cpu_seconds, run_all, Summary};
+use seedlog_sim::campaign::{Summary, cpu_seconds, run_all};
 use seedlog_sim::plan::{Choices, Plan};
 use seedlog_sim::report::Report;
 use seedlog_sim::run::Mode;
@@ -16,7 +16,7 @@ use seedlog_sim::trace::CHECKPOINT_EVERY;
 use super::record;
 use crate::cli::cluster::{Campaign, Flags};
 use crate::cli::say::say;
-use crate::cli::which::{mode, Shape};
+use crate::cli::which::{Shape, mode};
 
 /// What `run` is asked.
 #[derive(Debug, Args)]

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use seedlog_sim::campaign::median;
 use seedlog_sim::plan::Plan;
-use seedlog_sim::planted::{self, search, Finding, Planted};
+use seedlog_sim::planted::{self, Finding, Planted, search};
 use seedlog_sim::run::{Mode, Run, Watch};
-use seedlog_sim::shrink::{shrink as make_small, Shrunk, FAULTS_MAX};
+use seedlog_sim::shrink::{FAULTS_MAX, Shrunk, shrink as make_small};
 
 use crate::cli::say::say;
-use crate::cli::which::{mode, Which};
+use crate::cli::which::{Which, mode};
 
 /// Time to shrink one planted bug's seed in `mutate --shrink`.
 const SHRINK_WITHIN: Duration = Duration::from_secs(300);

@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use seedlog_sim::campaign::{Summary, JUDGED_FROM};
+use seedlog_sim::campaign::{JUDGED_FROM, Summary};
 use seedlog_sim::report::Report;
 
 const FILE: &str = "campaigns.md";

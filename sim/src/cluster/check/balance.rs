@@ -5,7 +5,7 @@ use seedlog_core::image::balancing::AUTO_REBALANCE;
 use seedlog_core::metadata::Image;
 
 use super::monitor::partitions_of;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::words::InWords;
 
 fn replicas_on(image: &Image, node: NodeId) -> usize {

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use seedlog_core::batch::{header_alone, BatchHeader};
+use seedlog_core::batch::{BatchHeader, header_alone};
 use seedlog_core::log::Log;
-use seedlog_core::metadata::{decode_records, Image};
+use seedlog_core::metadata::{Image, decode_records};
 use seedlog_core::partition::Replica;
 use seedlog_net::records;
 
 use super::versions::Versions;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::report::words::InWords;
 
 /// The role and the offsets of a replica, which the monitor reads after each turn.

@@ -12,10 +12,10 @@ use super::monitor::setting;
 use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::{records_in, records_of};
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::TABLE;
-use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
+use crate::cluster::world::node::ShardAddress;
 
 /// The origin of the batches under check.
 #[derive(Clone, Copy)]

@@ -3,12 +3,12 @@
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata;
-use seedlog_core::metadata::{decode_records, Image, PartitionState};
+use seedlog_core::metadata::{Image, PartitionState, decode_records};
 
 use super::commits::Commits;
 use super::monitor::{min_isr, partitions_of};
 use crate::cluster::history::records_in;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 
 fn has_any(mask: u8, nodes: &[NodeId]) -> bool {
     nodes.iter().any(|it| mask & 1 << it.0 != 0)
@@ -116,9 +116,9 @@ mod tests {
     use seedlog_core::metadata::{PartitionsRecord, Record};
 
     use super::*;
+    use crate::cluster::Plan;
     use crate::cluster::scenario::workload::PLAIN;
     use crate::cluster::world::{Options, World};
-    use crate::cluster::Plan;
 
     /// Returns the metadata of three healthy brokers, and a partition that has all of them in its ISR.
     fn healthy() -> (Image, PartitionId) {

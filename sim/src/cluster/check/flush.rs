@@ -2,10 +2,10 @@
 
 use seedlog_core::ids::NodeId;
 
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::{FLUSH_MS, UNSYNCED};
-use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
+use crate::cluster::world::node::ShardAddress;
 
 /// The time allowed for a flush, which waits for the previous journal block and then writes its own.
 const FLUSH_TAKES_US: u64 = 60_000;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog_core::batch::BatchHeader;
 use seedlog_core::group::embedded::Subscription;
-use seedlog_core::group::{self, embedded, partition_of, Change};
+use seedlog_core::group::{self, Change, embedded, partition_of};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
@@ -17,7 +17,7 @@ use super::versions::Versions;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{is_commit_marker, records_in};
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::report::findings::{Findings, Verdict, Violation, require};
 use crate::cluster::scenario::workload::OFFSETS_PARTITIONS;
 
 /// The earliest age at which an offset may expire. No clock fault makes a younger offset look a week old.
@@ -341,7 +341,8 @@ impl StoredGroups {
             };
             let mut others = group.members.iter().filter(|(other, _)| *other != id);
             require!(
-                others.all(|(_, it)| it.instance != member.instance) || self.requests.has_rival(process, name, instance, id),
+                others.all(|(_, it)| it.instance != member.instance)
+                    || self.requests.has_rival(process, name, instance, id),
                 "evicted",
                 "the log of group {name} gives the instance id of {id}, which has not left, to another member"
             );

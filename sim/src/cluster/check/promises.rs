@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
-use super::monitor::{setting, Monitor};
+use super::monitor::{Monitor, setting};
 use super::transactions::Judge;
 use crate::cluster::history::{Promise, TopicChange};
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::workload::{FIRST_TAG, TAG};
 

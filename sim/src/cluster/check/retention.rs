@@ -9,7 +9,7 @@ use super::commits::Commits;
 use super::monitor::{has_setting, setting};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::workload::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
@@ -52,7 +52,9 @@ impl World {
                 self.findings.excuses(Excuse::ClockSkew, is_early)
             };
             require!(
-                self.history.contradicted.unless(is_due, || Fact::record(id, start - 1)),
+                self.history
+                    .contradicted
+                    .unless(is_due, || Fact::record(id, start - 1)),
                 "retained-too-short",
                 "{id:?} starts at {start} on n{node}, and neither a request nor retention allows that"
             );

@@ -6,14 +6,14 @@
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
-use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
+use seedlog_core::metadata::{METADATA, OFFSETS_TOPIC, PartitionState};
 use seedlog_core::shard::Shard;
 
-use super::availability::{can_commit, Availability};
+use super::availability::{Availability, can_commit};
 use super::monitor::partitions_of;
 use crate::cluster::history::Phase;
-use crate::cluster::world::node::Node;
 use crate::cluster::world::World;
+use crate::cluster::world::node::Node;
 
 /// The time for which the cluster must stay settled, so that the messages that a fault has delayed can arrive.
 const SETTLED_FOR_US: u64 = 500_000;

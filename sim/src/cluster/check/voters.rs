@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::contract::peer::VoterSet;
 
 use super::commits::Commits;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::report::words::InWords;
 
 /// Returns the voters as a bit mask.
@@ -59,7 +59,8 @@ impl Voters {
             require!(
                 is_step && is_majority(holders, old),
                 "early-change",
-                "n{node} makes {} the voters in epoch {epoch}, before most voters have the last change", set.nodes.words()
+                "n{node} makes {} the voters in epoch {epoch}, before most voters have the last change",
+                set.nodes.words()
             );
             // A later leader commits with its own voter set.
             let is_last = log.leaders.range(epoch + 1..).next().is_none();

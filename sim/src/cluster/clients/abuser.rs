@@ -6,8 +6,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records;
 
-use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
-use crate::cluster::report::findings::{require, Violation};
+use super::context::{Context, Outgoing, Route, Routes, Script, unexpected_response};
+use crate::cluster::report::findings::{Violation, require};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 
 const TIMEOUT_MS: i32 = 1_000;

@@ -3,12 +3,12 @@
 
 use seedlog_core::api::{
     ConfigChange, ConfigChanges, CreatePartitionsRequest, DeleteTopicsRequest, NewConfig, NewTopic,
-    Request, Response, TopicGrowth, TopicToDelete, OPERATION_SET, RESOURCE_GROUP, RESOURCE_TOPIC,
+    OPERATION_SET, RESOURCE_GROUP, RESOURCE_TOPIC, Request, Response, TopicGrowth, TopicToDelete,
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
-use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use super::creator::create_topic;
 use super::probes::alter_configs;
 use crate::cluster::history::{Phase, Promise, TopicChange};
@@ -171,7 +171,7 @@ impl Script for Admin {
         }
         let change = match &response {
             _ if [ErrorCode::RequestTimedOut, ErrorCode::KafkaStorageError].contains(&error) => {
-                return Ok(false)
+                return Ok(false);
             }
             _ if error != ErrorCode::None => TopicChange::Refused(self.calls),
             Response::CreateTopics(it) => TopicChange::Created(it.topics[0].id, self.calls),

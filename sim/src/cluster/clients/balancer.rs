@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
 
-use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use super::probes::{alter_resource, config_change};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;

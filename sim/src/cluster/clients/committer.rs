@@ -6,10 +6,10 @@ use seedlog_core::api::{OffsetCommitRequest, PartitionCommit, Request, Response,
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
+use super::context::{Context, Outgoing, Route, Routes, Script, unexpected_response};
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::workload::PLAIN;
 
 #[derive(Clone, Default)]

@@ -10,13 +10,13 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::consumer::Isolation;
 
 use super::context::{
-    unexpected_response, usual_timeout_us, Context, Outgoing, Route, Routes, Script,
+    Context, Outgoing, Route, Routes, Script, unexpected_response, usual_timeout_us,
 };
 use super::fetch_session::FetchSession;
-use crate::cluster::history::metadata::{partition_id, rows};
 use crate::cluster::history::Phase;
+use crate::cluster::history::metadata::{partition_id, rows};
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::workload::{EARLIEST, LATEST};
 
 /// What a request says of one partition, and what the consumer knew of it then.
@@ -227,8 +227,7 @@ impl Consumer {
         );
         let requested = cx.history.log(id).requested_start;
         require!(
-            cx
-                .history
+            cx.history
                 .contradicted
                 .unless(start <= requested, || Fact::record(id, requested)),
             "lost",

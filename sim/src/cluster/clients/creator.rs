@@ -3,7 +3,7 @@
 use seedlog_core::api::{CreateTopicsRequest, NewConfig, NewTopic, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
-use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::TopicPlan;

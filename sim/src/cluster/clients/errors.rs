@@ -7,7 +7,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use super::context::Context;
 use crate::cluster::history::Promise;
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 
 const OF_LEADERS: &[ErrorCode] = &[
     NotLeaderOrFollower,

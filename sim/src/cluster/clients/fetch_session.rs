@@ -8,7 +8,7 @@ use seedlog_core::ids::{ConnId, PartitionId};
 
 use super::context::Context;
 use crate::cluster::history::Phase;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 
 #[derive(Clone, Debug, Default)]
 pub struct FetchSession {

@@ -11,13 +11,13 @@ use seedlog_net::consumer::{
     self, Consumer, Member, Offsets, ReadLimits, Subscription, TopicPartition,
 };
 
-use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
-use crate::cluster::history::groups::Group;
-use crate::cluster::history::metadata::partition_id;
-use crate::cluster::history::metadata::LEASE_US;
+use super::context::{Context, Outgoing, Route, Routes, Script, unexpected_response};
 use crate::cluster::history::Phase;
+use crate::cluster::history::groups::Group;
+use crate::cluster::history::metadata::LEASE_US;
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::workload::{GroupPlan, SESSION_MS};
 
 /// How long a member owns its partitions after it sent its last successful heartbeat. This is the session timeout on

@@ -38,9 +38,9 @@ use std::collections::VecDeque;
 use seedlog_core::api::table::{Api, ApiRequest};
 use seedlog_core::api::*;
 
-use super::history::tenancy::{Peer, TENANTS};
 use super::history::Phase;
-use super::report::findings::{require, Verdict, Violation};
+use super::history::tenancy::{Peer, TENANTS};
+use super::report::findings::{Verdict, Violation, require};
 use super::scenario::plan::Plan;
 use super::scenario::workload::COMMITTER_GROUPS;
 use context::{LastRequest, Outgoing, Routes, Script};
@@ -289,7 +289,8 @@ impl Client {
                 require!(
                     is_usable,
                     "implausible",
-                    "Metadata names {leader:?} as a leader of {}, without its address or outside the ISR", topic.name()
+                    "Metadata names {leader:?} as a leader of {}, without its address or outside the ISR",
+                    topic.name()
                 );
                 let route = Route::of(topic, partition);
                 self.routes.insert(route.id, route);

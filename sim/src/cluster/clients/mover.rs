@@ -7,9 +7,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
-use seedlog_core::metadata::{ThrottleKeys, OFFSETS_TOPIC};
+use seedlog_core::metadata::{OFFSETS_TOPIC, ThrottleKeys};
 
-use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
+use super::context::{Context, Outgoing, Route, Routes, Script, unexpected_response};
 use super::probes::alter_configs;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};

@@ -9,7 +9,7 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
-use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::Violation;
 

@@ -116,7 +116,7 @@ pub fn probe(key: i16, topic: &str, group: &str, cx: &mut Context) -> Option<Req
         Request::AlterShareGroupOffsets(_)
             if cx.plan.workload.queues.is_some() && !cx.history.queues.is_set_up =>
         {
-            return None
+            return None;
         }
         Request::Produce(_) => request = produce(topic_ref(topic), cx),
         Request::Fetch(it) => *it = fetch(topic_ref(topic), 0, 0),

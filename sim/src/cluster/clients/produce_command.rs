@@ -12,9 +12,9 @@ use seedlog_net::records::Record;
 
 use super::context::{Context, Outgoing, Routes, Script};
 use super::errors::first_error;
-use crate::cluster::history::proxy::{batch_of, INVALID_TIMESTAMP};
+use crate::cluster::history::proxy::{INVALID_TIMESTAMP, batch_of};
 use crate::cluster::history::{Phase, Promise};
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 
 /// One in this many records is invalid. The producer must write the records before it, and none after it.
 const INVALID_ONE_IN: u64 = 100;

@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::context::{unexpected_response, Context, Outgoing, Route, Routes, Script};
+use super::context::{Context, Outgoing, Route, Routes, Script, unexpected_response};
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};

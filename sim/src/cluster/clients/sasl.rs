@@ -8,8 +8,8 @@ use seedlog_core::sasl::{ClientLogin, Mechanism, SaslClient};
 use seedlog_core::secret::Secret;
 
 use super::context::Context;
-use crate::cluster::history::tenancy::{password_of, USERS};
 use crate::cluster::history::Phase;
+use crate::cluster::history::tenancy::{USERS, password_of};
 use crate::cluster::report::findings::Verdict;
 use crate::wire::token;
 

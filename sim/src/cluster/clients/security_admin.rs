@@ -1,8 +1,8 @@
 //! The superuser who secures the cluster, and then keeps changing the tenants' ACLs, passwords and quotas.
 
-use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::AclOperation::*;
 use seedlog_core::api::AclResourceType::{Cluster, Group, Topic};
+use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::ScramHash;
@@ -10,8 +10,8 @@ use seedlog_core::sasl::ScramHash;
 use super::context::{Context, Outgoing, Routes, Script};
 use super::probes::{new_topic, probe, set_configs};
 use crate::choices::Choices;
-use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
+use crate::cluster::history::tenancy::*;
 use crate::cluster::report::findings::Violation;
 
 /// The approximate limit on random ACLs. The more there are, the likelier the admin deletes one.

@@ -13,9 +13,9 @@ use seedlog_net::consumer::topic_ref;
 
 use super::context::{Context, Outgoing, Routes, Script};
 use super::probes::{fetch, probe, produce};
-use super::sasl::{makes_mistake, Sasl};
-use crate::cluster::history::tenancy::*;
+use super::sasl::{Sasl, makes_mistake};
 use crate::cluster::history::Phase;
+use crate::cluster::history::tenancy::*;
 use crate::cluster::report::findings::Violation;
 
 /// The number of responses that a tenant must get after the faults.

@@ -3,7 +3,7 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use super::probes::alter_resource;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;

@@ -4,10 +4,10 @@ use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use super::context::{unexpected_response, usual_timeout_us, Context, Outgoing, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script, unexpected_response, usual_timeout_us};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::report::findings::{Violation, require};
 use crate::cluster::scenario::workload::TRIMMED;
 
 #[derive(Clone, Default)]

@@ -7,9 +7,9 @@ use seedlog_core::batch::BatchHeader;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records;
 
-use super::context::{unexpected_response, Context, Outgoing, Routes, Script};
+use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use crate::cluster::history::Phase;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::workload::UNCLEAN;
 
 #[derive(Clone, Default)]

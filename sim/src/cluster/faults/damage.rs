@@ -9,15 +9,15 @@ use seedlog_core::disk::DiskRequest;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
-use super::damaged_files::{log_of, DamageKind, DiskOutage, FileDamage};
+use super::damaged_files::{DamageKind, DiskOutage, FileDamage, log_of};
 use crate::choices::Choices;
 use crate::cluster::check::voters::is_majority;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Kind;
 use crate::cluster::scenario::workload::UNCLEAN;
-use crate::cluster::world::node::{replicas_of, ShardAddress};
 use crate::cluster::world::World;
+use crate::cluster::world::node::{ShardAddress, replicas_of};
 use crate::disk::faults::FaultKind;
 use crate::disk::is_compacted;
 
@@ -231,7 +231,7 @@ impl World {
         }
         match self.damage.outage.map(|it| self.has_reacted(it)) {
             Some(Err(_)) if self.now_us < self.plan.chaos_ms * 1_000 + REACTS_WITHIN_US => {
-                return Ok(true)
+                return Ok(true);
             }
             verdict => verdict.unwrap_or(Ok(()))?,
         }

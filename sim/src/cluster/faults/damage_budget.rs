@@ -6,7 +6,7 @@
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::METADATA;
 
-use super::damaged_files::{has_recovered, log_of, overlap, DamageKind, FileDamage};
+use super::damaged_files::{DamageKind, FileDamage, has_recovered, log_of, overlap};
 use crate::cluster::world::World;
 
 impl World {

@@ -6,12 +6,12 @@ use std::ops::Range;
 use bytes::Bytes;
 use seedlog_core::disk::Path;
 use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::log::rows::{decode_rows, Owner, Row, ROW_LEN};
-use seedlog_core::log::{Log, Segment, SET_ASIDE};
+use seedlog_core::log::rows::{Owner, ROW_LEN, Row, decode_rows};
+use seedlog_core::log::{Log, SET_ASIDE, Segment};
 
 use crate::choices::Choices;
 use crate::cluster::world::node::{Node, ShardAddress};
-use crate::disk::{SimDisk, SECTOR};
+use crate::disk::{SECTOR, SimDisk};
 use crate::kernel::paths::dir_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,10 +4,10 @@
 //! operator gives the node an empty directory, which it fills from its peers.
 
 use crate::choices::Choices;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::world::World;
 use crate::disk::faults::Ending;
-use crate::kernel::foreign::{is_kept, Placement};
+use crate::kernel::foreign::{Placement, is_kept};
 use crate::kernel::paths::dir_of;
 
 impl World {

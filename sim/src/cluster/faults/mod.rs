@@ -17,8 +17,8 @@ use super::world::links::LinkFault;
 use super::world::node::Node;
 use super::world::{Event, World};
 use crate::choices::Choices;
-use crate::disk::faults::FaultKind;
 use crate::disk::SimDisk;
+use crate::disk::faults::FaultKind;
 use crate::draws::Draws;
 use crate::kernel;
 
@@ -66,7 +66,7 @@ impl World {
         }
         match fault.target {
             Target::CoordinatorOf(key) if fault.kind == Kind::ResetQueue => {
-                return self.order_reset(key)
+                return self.order_reset(key);
             }
             Target::Next(_) => return self.awaiting_cue.push(fault),
             Target::Member { group, index } => return self.strike_member(fault, group, index),

@@ -4,7 +4,7 @@ use seedlog_core::metadata::METADATA;
 
 use crate::choices::Choices;
 use crate::cluster::check::voters::is_majority;
-use crate::cluster::report::findings::{readable, Verdict};
+use crate::cluster::report::findings::{Verdict, readable};
 use crate::cluster::scenario::plan::{Kind, Plan};
 use crate::cluster::world::links::LinkFault;
 use crate::cluster::world::{Event, World};

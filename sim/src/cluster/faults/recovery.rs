@@ -3,9 +3,9 @@
 //! Records that no survivor knew to be committed may be lost. All others must stay, and the cluster must work again.
 
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::{decode_records, Record};
+use seedlog_core::image::{Record, decode_records};
 use seedlog_core::metadata::METADATA;
-use seedlog_core::shard::{RecoveryRefusal, Takeover, LOCAL_STORE};
+use seedlog_core::shard::{LOCAL_STORE, RecoveryRefusal, Takeover};
 
 use super::damaged_files::log_of;
 use crate::choices::Choices;
@@ -14,7 +14,7 @@ use crate::cluster::check::monitor::partitions_of;
 use crate::cluster::check::restart::Restarted;
 use crate::cluster::clients::Client;
 use crate::cluster::history::batches_of;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::world::node::Node;
 use crate::cluster::world::{Event, Options, World};

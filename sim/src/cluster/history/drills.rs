@@ -10,7 +10,7 @@ use seedlog_core::ids::PartitionId;
 
 use super::metadata::Metadata;
 use crate::cluster::faults::damaged_files::overlap;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::plan::Kind;
 
 pub const MEMBER_GROUPS: [&str; 2] = ["g0", "g1"];

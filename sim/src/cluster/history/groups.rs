@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 
 /// The owner and the offsets of one partition in one group.
 #[derive(Clone, Debug, Default)]

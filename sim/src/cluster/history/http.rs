@@ -8,9 +8,9 @@ use seedlog_core::principal::Identity;
 use seedlog_net::proxy::{Action, Attempt, Outcome};
 use seedlog_net::records::Record;
 
-use super::proxy::{batch_of, identity_of, HttpRequest, INVALID_TIMESTAMP};
-use super::{records_of, History, Phase, Promise};
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use super::proxy::{HttpRequest, INVALID_TIMESTAMP, batch_of, identity_of};
+use super::{History, Phase, Promise, records_of};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 use crate::cluster::report::words::InWords;
 
 impl History {

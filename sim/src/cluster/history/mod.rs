@@ -20,11 +20,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use seedlog_core::api::AbortedTransaction;
-use seedlog_core::batch::{verify, BatchHeader, HEAD_LEN};
+use seedlog_core::batch::{BatchHeader, HEAD_LEN, verify};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
+use super::Records;
 use super::history::drills::Drills;
 use super::history::groups::Group;
 use super::history::metadata::Metadata;
@@ -33,8 +34,7 @@ use super::history::proxy::Proxy;
 use super::history::queues::Queues;
 use super::history::tenancy::Tenancy;
 use super::report::facts::{Contradicted, Fact};
-use super::report::findings::{require, Verdict, Violation};
-use super::Records;
+use super::report::findings::{Verdict, Violation, require};
 use crate::cluster::report::words::InWords;
 
 /// The two values of `key` for which [`History::record`] uses the key of an abort marker and of a commit marker.

@@ -6,7 +6,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_net::records::Record;
 
 use super::History;
-use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::report::findings::{Findings, Verdict, Violation, require};
 use crate::cluster::report::words::InWords;
 
 /// One line of a history. A value identifies one record of its partition.

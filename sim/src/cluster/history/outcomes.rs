@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::ids::PartitionId;
 
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 
 /// A record or a group offset that a transaction has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,11 +98,7 @@ pub struct Outcomes {
 }
 
 fn word(is_commit: bool) -> &'static str {
-    if is_commit {
-        "committed"
-    } else {
-        "aborted"
-    }
+    if is_commit { "committed" } else { "aborted" }
 }
 
 impl Outcomes {

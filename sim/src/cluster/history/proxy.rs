@@ -10,7 +10,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::planted::Knobs;
 use seedlog_core::principal::{Identity, Principal};
 use seedlog_core::time::Instant;
-use seedlog_net::proxy::{Action, Attempt, Producer, Submission, Ticket, TIMEOUT_MS};
+use seedlog_net::proxy::{Action, Attempt, Producer, Submission, TIMEOUT_MS, Ticket};
 use seedlog_net::records::{self, Record};
 
 /// A timestamp in the year 2286. No broker accepts it, whatever its clock says.

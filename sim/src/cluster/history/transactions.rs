@@ -7,9 +7,9 @@ use seedlog_core::ids::PartitionId;
 use seedlog_net::records::Record;
 
 use super::outcomes::{Witness, Written};
-use super::{batches_of, is_commit_marker, written, History};
+use super::{History, batches_of, is_commit_marker, written};
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::report::findings::{Findings, Verdict, Violation, require};
 use crate::cluster::scenario::workload::Workload;
 
 /// Returns each data record of a response, and whether a consumer delivers it.

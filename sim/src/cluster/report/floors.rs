@@ -6,7 +6,7 @@ use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::*;
 
 use crate::cluster::check::security::COUNTERS;
-use crate::cluster::scenario::plan::{Cue, Kind, FEATURE_COUNTERS};
+use crate::cluster::scenario::plan::{Cue, FEATURE_COUNTERS, Kind};
 
 /// The minimum counts for forty seeds. Each is at most a third of the usual count.
 const FLOORS: &[(&str, u64)] = &[

@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use super::expect::{unmet, Expectation};
-use super::workload::{TransactionsPlan, Workload, DEAD_LETTERS, UNCLEAN, WIDE};
+use super::expect::{Expectation, unmet};
+use super::workload::{DEAD_LETTERS, TransactionsPlan, UNCLEAN, WIDE, Workload};
 use crate::cluster::history::tenancy::is_tenant_topic;
 use crate::cluster::report::findings::Findings;
 

@@ -2,7 +2,7 @@
 
 use super::expect::Expectation;
 use super::plan::Plan;
-use super::shrinker::{smallest, Shrinkable};
+use super::shrinker::{Shrinkable, smallest};
 use crate::cluster::world::driver::{run, run_until};
 use crate::cluster::world::{Options, World};
 

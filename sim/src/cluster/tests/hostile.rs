@@ -4,7 +4,7 @@
 //! and gives them to a copy of the shard for some turns. The copy's state is not judged, because peers are trusted.
 
 use std::collections::BTreeMap;
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 use seedlog_core::contract::peer::PeerMessage;

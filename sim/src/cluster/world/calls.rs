@@ -8,7 +8,7 @@ use seedlog_core::ids::{CallId, ConnId};
 use super::connections::client_of;
 use super::{Event, World};
 use crate::cluster::clients::{Client, Context};
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::kernel::trace::words;
 
 /// The client's timeout for a request that a fault holds.

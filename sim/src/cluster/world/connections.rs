@@ -11,7 +11,7 @@ use super::{Connection, Event, World};
 use crate::choices::Choices;
 use crate::cluster::history::tenancy::{Login, ROOT};
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::plan::Kind;
 use crate::kernel::{self, Host, Link, LinkEvent, Sockets};
 use crate::wire::hello::Hello;

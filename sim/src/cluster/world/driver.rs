@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{catching_panics, Options, World};
+use super::{Options, World, catching_panics};
 use crate::cluster::report::findings::{Findings, Verdict};
 use crate::cluster::scenario::plan::Plan;
 use crate::kernel::tasks::{self, Tasked};

@@ -6,7 +6,7 @@ use seedlog_core::ids::ShardId;
 
 use super::node::ShardAddress;
 use super::{Event, World};
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 use crate::disk::concerns;

@@ -13,7 +13,7 @@ mod secured;
 pub mod turns;
 
 use std::collections::BTreeMap;
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,7 +35,7 @@ use super::faults::damaged_files::Damage;
 use super::history::proxy::Proxy;
 use super::history::{History, Phase};
 use super::report::excuses::Excuse;
-use super::report::findings::{readable, Findings, Verdict, Violation};
+use super::report::findings::{Findings, Verdict, Violation, readable};
 use super::report::timeline::Timeline;
 use super::scenario::plan::{Fault, Plan};
 use super::world::links::Links;

@@ -10,7 +10,7 @@ use seedlog_core::limits::Limits;
 use seedlog_core::log::Log;
 use seedlog_core::partition::Replica;
 use seedlog_core::sasl::Mechanism;
-use seedlog_core::shard::{shards_to_run, Shard};
+use seedlog_core::shard::{Shard, shards_to_run};
 use seedlog_core::time::{Instant, Now};
 
 use crate::choices::Choices;

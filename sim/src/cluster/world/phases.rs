@@ -2,7 +2,7 @@
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
-use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
+use seedlog_core::metadata::{METADATA, OFFSETS_TOPIC, PartitionState};
 use seedlog_core::partition::Replica;
 
 use super::node::Node;
@@ -10,7 +10,7 @@ use super::{Event, World};
 use crate::cluster::check::balance;
 use crate::cluster::check::monitor::min_isr;
 use crate::cluster::history::Phase;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::workload::BROKER_SESSION_MS;
 
@@ -103,7 +103,7 @@ impl World {
             Phase::Minority
                 if self.availability.settled_us.is_some() && self.history.sound_us.is_none() =>
             {
-                return Ok(())
+                return Ok(());
             }
             Phase::Minority => (self.takes_writes(), Phase::Healed),
             Phase::Healed if self.plan.idle_s > 0 && self.history.idle_until_us == 0 => {
@@ -117,7 +117,7 @@ impl World {
                         .history
                         .has_mixed_load(self.now_us.saturating_sub(300_000)) =>
             {
-                return Ok(())
+                return Ok(());
             }
             Phase::Writing => (
                 self.takes_writes()

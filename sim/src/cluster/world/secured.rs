@@ -8,11 +8,11 @@ use seedlog_core::principal::{Identity, Principal};
 use seedlog_core::secret::Secret;
 use seedlog_core::shard::Shard;
 
-use super::node::{ShardAddress, LEASE_MS};
+use super::node::{LEASE_MS, ShardAddress};
 use super::{Event, World};
 use crate::cluster::check::security::{Sent, Settled};
 use crate::cluster::history::tenancy::{Login, ROOT};
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::kernel::Sockets;
 
 fn offset_of(shard: &Shard) -> i64 {

@@ -9,12 +9,12 @@ use seedlog_core::metadata::{Image, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 use seedlog_core::time::Instant;
 
-use super::node::{ShardAddress, LEASE_MS, METADATA_JOURNAL};
+use super::node::{LEASE_MS, METADATA_JOURNAL, ShardAddress};
 use super::{Event, World};
 use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::check::decisions::{check_eligible, check_levels, check_undisturbed};
 use crate::cluster::check::{balance, transactions};
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::UNCLEAN;

@@ -69,11 +69,7 @@ impl Shared {
     /// Where it must start once all is deleted that was there at `sent_us`, as far as that is known.
     pub fn trimmed_to(&self, index: usize, sent_us: u64) -> i64 {
         let (end, told_us) = self.ends[index];
-        if told_us < sent_us {
-            end
-        } else {
-            0
-        }
+        if told_us < sent_us { end } else { 0 }
     }
 
     /// Reasons for answers to a request that was sent then.

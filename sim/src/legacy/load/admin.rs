@@ -12,8 +12,8 @@ use seedlog_core::ids::Uuid;
 use seedlog_net::records;
 
 use super::moment::Moment;
-use super::ops::{fetch_request, topic_name, KEPT_FROM, LONG_NAMES};
-use super::records::{self as content, read_batches, Seen};
+use super::ops::{KEPT_FROM, LONG_NAMES, fetch_request, topic_name};
+use super::records::{self as content, Seen, read_batches};
 use super::shared;
 use super::steps::{Flaw, Step};
 use crate::draws::Draws;

@@ -1,10 +1,10 @@
 //! Batches as producers send them: of every size, some compressed, some wrong on purpose.
 
 use bytes::Bytes;
-use seedlog_core::batch::{complete, HEAD_LEN};
+use seedlog_core::batch::{HEAD_LEN, complete};
 use seedlog_net::records::{self, Producer, Record};
 
-use super::records::{record, PREFIX};
+use super::records::{PREFIX, record};
 use crate::choices::Choices;
 use crate::legacy::check::answers::Why;
 use crate::legacy::check::part::Part;

@@ -1,9 +1,9 @@
 //! A client that sends batches without waiting for an answer, and closes its connection behind them. What the
 //! broker has taken it must write all the same (`acks=0` is not "at most once, and never if you leave").
 
+use super::Role;
 use super::client::Client;
 use super::ops::{Op, WHOLE};
-use super::Role;
 use crate::legacy::check::history::History;
 
 /// So many batches, all compressed: each is looked into first, and the last ones wait for that when the

@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::batch::{verify, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEAD_LEN};
+use seedlog_core::batch::{ATTRIBUTE_LOG_APPEND_TIME, BatchHeader, HEAD_LEN, verify};
 use seedlog_core::codec::Malformed;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Borrowed};
 
 use crate::legacy::check::part::Part;
-use crate::wire::records::{headers_of, key_of, word, Filled};
+use crate::wire::records::{Filled, headers_of, key_of, word};
 
-pub use crate::wire::records::{record, PREFIX};
+pub use crate::wire::records::{PREFIX, record};
 
 /// These bytes are the [`filling`] of this number.
 fn fills(bytes: &[u8], number: u64) -> bool {

@@ -7,12 +7,12 @@ use seedlog_core::ids::Uuid;
 use seedlog_net::records;
 
 use super::moment::Moment;
-use super::ops::{fetch_request, topic_name, SHARED_FROM};
+use super::ops::{SHARED_FROM, fetch_request, topic_name};
 use super::records::{read_batches, record};
 use crate::choices::Choices;
 use crate::legacy::check::answers::{Api, Why};
 use crate::legacy::check::history::History;
-use crate::legacy::check::shared::{Shared, PARTITIONS};
+use crate::legacy::check::shared::{PARTITIONS, Shared};
 
 /// Who reads it waits so long for records: meanwhile it may be removed.
 const WAIT_MS: i32 = 400;

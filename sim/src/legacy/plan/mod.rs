@@ -14,7 +14,7 @@ pub use crate::cluster::scenario::line::TextError;
 use crate::disk::faults::kinds;
 pub use crate::disk::faults::{Ending, FaultKind};
 pub use crate::kernel::clock::Clock;
-pub use expect::{unmet, Expectation, Verdict};
+pub use expect::{Expectation, Verdict, unmet};
 pub use text::VERSION;
 
 pub use crate::choices::Choices;

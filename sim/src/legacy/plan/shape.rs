@@ -1,7 +1,7 @@
 //! The plan of a seed. Each dimension is drawn under a key of its own, so that none depends on another and
 //! one that is added moves none.
 
-use super::{Choices, Clock, Ending, Fault, FaultKind, Feature, Plan, Topic, HOUR_US};
+use super::{Choices, Clock, Ending, Fault, FaultKind, Feature, HOUR_US, Plan, Topic};
 
 /// Three faults of four happen in this span, from the first start on, microseconds. The fourth comes later,
 /// when retention looks for the first time and after.

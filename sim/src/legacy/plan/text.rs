@@ -305,11 +305,9 @@ mod tests {
 
     #[test]
     fn comments_stay_and_the_rest_is_put_in_order() {
-        let text =
-            "# why \nsim  2\noperations 9\nseed 7\nclients 4\nat 9us crash 1\nat 5us pause 2\n\
+        let text = "# why \nsim  2\noperations 9\nseed 7\nclients 4\nat 9us crash 1\nat 5us pause 2\n\
                     topic   partitions=3 segment.ms=9\nshards 2\n";
-        let canonical =
-            "# why\nsim 2\nseed 7\nshards 2\ntopic partitions=3 segment.ms=9\nclients 4\noperations 9\n\
+        let canonical = "# why\nsim 2\nseed 7\nshards 2\ntopic partitions=3 segment.ms=9\nclients 4\noperations 9\n\
                          at 5us pause 2\nat 9us crash 1\n";
         assert_eq!(Plan::format(text), Ok(canonical.to_string()));
         assert_eq!(Plan::format(canonical), Ok(canonical.to_string()));

@@ -11,10 +11,10 @@ use super::fork::{Fork, Reading};
 use super::view::View;
 use crate::legacy::check::part::Part;
 use crate::legacy::check::watch::Watch;
+use crate::legacy::load::Role;
 use crate::legacy::load::client::Client;
 use crate::legacy::load::ops::Op;
 use crate::legacy::load::records::read_batches;
-use crate::legacy::load::Role;
 use crate::replicas;
 
 impl View<'_> {
@@ -93,7 +93,7 @@ impl View<'_> {
                     Err(reason) => {
                         return self
                             .history
-                            .violate("H2", format!("{part:?}@{offset}: {reason}"))
+                            .violate("H2", format!("{part:?}@{offset}: {reason}"));
                     }
                 };
                 audit.found.extend(found.iter().map(|one| one.offset));

@@ -12,7 +12,7 @@ use super::event::Event;
 use super::view::View;
 use crate::choices::keyed;
 use crate::kernel::clock::Clock;
-use crate::kernel::trace::{words, Actor, Kind};
+use crate::kernel::trace::{Actor, Kind, words};
 use crate::kernel::{Host, Link, Sockets};
 use crate::legacy::load::client::{Silent, Waiting};
 use crate::legacy::load::moment::Moment;

@@ -5,7 +5,7 @@
 use seedlog_core::metadata::{Image, Record};
 use seedlog_core::shard::Shard;
 
-use super::fold::{replica, tables, Derived};
+use super::fold::{Derived, replica, tables};
 use super::fork::Fork;
 use super::view::View;
 use crate::disk::SimDisk;
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
     use crate::legacy::world::fold::Fold;
     use seedlog_core::batch::BatchHeader;
-    use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
+    use seedlog_core::batch::{BatchSpec, build_batch, parse_header};
 
     fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHeader {
         let spec = BatchSpec {

@@ -9,7 +9,7 @@ use super::event::Event;
 use super::paths::part_of;
 use super::view::View;
 use crate::choices::keyed;
-use crate::disk::{path_of, Decayed, FileSystem};
+use crate::disk::{Decayed, FileSystem, path_of};
 use crate::draws::Draws;
 use crate::kernel;
 use crate::legacy::check::part::Part;

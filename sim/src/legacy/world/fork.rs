@@ -10,8 +10,8 @@ use seedlog_core::ids::{CallId, ConnId, ShardId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::Instant;
 
-use super::broker::{config, shards_to_run, ORACLE_LIMITS};
-use super::fold::{replica, Derived, Fold};
+use super::broker::{ORACLE_LIMITS, config, shards_to_run};
+use super::fold::{Derived, Fold, replica};
 use super::view::View;
 use crate::choices::Choices;
 use crate::legacy::check::history::Partition;

@@ -2,7 +2,7 @@
 //! ending hits one of these files in a few seeds of a thousand, and accepts both a refusal and a start.
 
 use seedlog_core::log::journal::PAGE;
-use seedlog_core::shard::{Shard, LOCAL_STORE};
+use seedlog_core::shard::{LOCAL_STORE, Shard};
 
 use super::fork::Fork;
 use super::view::View;

@@ -11,7 +11,7 @@ use crate::legacy::check::watch::Watch;
 use crate::legacy::load::client::Client;
 use crate::legacy::load::moment::Moment;
 use crate::legacy::load::ops::Op;
-use crate::legacy::load::script::{read_after_cut, Next, Scene, KEYED, OFFSETS};
+use crate::legacy::load::script::{KEYED, Next, OFFSETS, Scene, read_after_cut};
 use crate::legacy::plan::{Fault, FaultKind};
 
 /// A drill stops the process for so long, microseconds: longer than any session.

@@ -10,7 +10,7 @@ use super::paths::part_of;
 use super::view::View;
 use crate::choices::Choices;
 use crate::disk::is_compacted;
-use crate::kernel::foreign::{is_kept, Placement};
+use crate::kernel::foreign::{Placement, is_kept};
 use crate::kernel::paths::{base_of, dir_of};
 
 impl View<'_> {

@@ -1,6 +1,6 @@
 //! How a run's events reach its trace, and what becomes of a panic.
 
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::view::View;
 use crate::kernel::panic_text;

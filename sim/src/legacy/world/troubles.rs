@@ -10,8 +10,8 @@ use super::clients::ANSWERED_WITHIN_US;
 use super::node::SLOWEST_US;
 use super::paths::part_of;
 use super::view::View;
-use crate::kernel::paths::base_of;
 use crate::kernel::Link;
+use crate::kernel::paths::base_of;
 use crate::legacy::check::part::Part;
 use crate::legacy::load::client::{Client, Waiting};
 use crate::legacy::load::moment::SLOW_US;
@@ -214,11 +214,7 @@ impl View<'_> {
                 .map(|other| &self.clients[other])
                 .any(|other| self.writes_wait(other));
         }
-        if waits {
-            SLOW_US
-        } else {
-            0
-        }
+        if waits { SLOW_US } else { 0 }
     }
 
     /// A call of this client's that writes waits, and the disk has taken nothing meanwhile. A batch that

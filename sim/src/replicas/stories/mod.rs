@@ -8,7 +8,7 @@ mod write_through;
 use super::acts::placed;
 use super::*;
 use bytes::Bytes;
-use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::batch::{BatchSpec, build_batch};
 use seedlog_core::ids::NodeId;
 use seedlog_core::partition::{Leadership, Watermark};
 use seedlog_core::seed::Key;

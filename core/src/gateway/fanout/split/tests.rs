@@ -3,7 +3,7 @@
 use super::*;
 use crate::config::Config;
 use crate::contract::PartitionResult;
-use crate::gateway::handlers::metadata::{Cluster, AUTO_CREATED_PARTITIONS};
+use crate::gateway::handlers::metadata::{AUTO_CREATED_PARTITIONS, Cluster};
 use crate::ids::Uuid;
 
 /// Topics `a`, `b` and `c` of two partitions.

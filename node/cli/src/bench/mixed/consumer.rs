@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use seedlog_client::connection::BrokerConnection;
 use seedlog_client::error::ClientError;
 use seedlog_client::records::fetch_request;
-use seedlog_client::topics::{topic_ref, Isolation};
+use seedlog_client::topics::{Isolation, topic_ref};
 use seedlog_core::api::{Request, Response};
 use seedlog_core::batch::BatchHeader;
 use seedlog_core::error_code::ErrorCode;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
-use seedlog_client::error::{with_retries, ClientError, ClientErrorKind, ConnectionError};
+use seedlog_client::error::{ClientError, ClientErrorKind, ConnectionError, with_retries};
 use seedlog_client::records::new_producer;
 
 use super::consumer::Fetcher;

@@ -119,9 +119,10 @@ fn of_registrations_that_race_only_compatible_ones_get_in_and_no_id_is_shared() 
     lost.iter().for_each(|it| it.fails(409, "incompatible"));
     let ids = BTreeSet::from_iter(won.iter().map(|it| it.body["id"].as_i64()));
     assert_eq!((won.len(), ids.len()), (20, 20));
-    assert!(webs
-        .iter()
-        .all(|it| it.get("/schemas").ok() == webs[0].get("/schemas").ok()));
+    assert!(
+        webs.iter()
+            .all(|it| it.get("/schemas").ok() == webs[0].get("/schemas").ok())
+    );
 }
 
 #[test]

@@ -100,12 +100,14 @@ fn after_a_restore_a_lost_id_names_no_other_schema() {
     let kept = register(&webs[0], "kept", &ints(&["a"]));
     let registered_at = Instant::now();
     stop(&mut broker, "-KILL");
-    assert!(Command::new("cp")
-        .arg("-a")
-        .args([&data, &backup])
-        .status()
-        .expect("run")
-        .success());
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args([&data, &backup])
+            .status()
+            .expect("run")
+            .success()
+    );
     let (mut broker, webs) = brokers(&site, 1, "");
     let lost = ["b", "c"].map(|it| register(&webs[0], it, &ints(&[it])));
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::process::Command;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::*;
 use crate::http::web::*;
@@ -140,12 +140,14 @@ fn a_child_starts_on_demand_is_replaced_when_killed_and_ends_with_its_broker() {
     assert_eq!(children(&broker), [""; 0]);
     register(&webs[0], "s", &ints(&["a"]));
     let first = children(&broker);
-    assert!(Command::new("kill")
-        .arg("-KILL")
-        .args(&first)
-        .status()
-        .expect("run")
-        .success());
+    assert!(
+        Command::new("kill")
+            .arg("-KILL")
+            .args(&first)
+            .status()
+            .expect("run")
+            .success()
+    );
     register(&webs[0], "s", &ints(&[]));
     let second = children(&broker);
     assert!(second.len() == 1 && second != first, "{first:?} {second:?}");

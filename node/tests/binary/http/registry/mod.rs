@@ -6,7 +6,7 @@ mod hostile;
 mod records;
 mod rights;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::web::{Answer, Web};
 

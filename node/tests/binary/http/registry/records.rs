@@ -1,6 +1,6 @@
 //! Tests of the routes that write and read records with schemas.
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::*;
 use crate::http::tail::Tail;
@@ -103,9 +103,11 @@ fn version_2_writes_and_reads_each_format_as_the_rest_proxy_does() {
             column(&read(&webs[2], format, "decoded"), "value"),
             json!([plain, null, plain])
         );
-        assert!(read(&webs[1], format, "json")[0]
-            .get("value_schema_id")
-            .is_none());
+        assert!(
+            read(&webs[1], format, "json")[0]
+                .get("value_schema_id")
+                .is_none()
+        );
 
         assert_eq!(polled(&webs[1], format), native);
     }

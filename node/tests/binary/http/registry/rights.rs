@@ -7,7 +7,7 @@ use crate::access::assert_fails;
 use crate::http::access::{as_user, login_flag, secured_brokers};
 use crate::http::web::*;
 use crate::process::*;
-use crate::security::{Site, PASSWORD};
+use crate::security::{PASSWORD, Site};
 
 /// `ann` has no right at first. She and the superuser ask different brokers.
 struct Cluster {

@@ -8,7 +8,7 @@ use seedlog_core::metadata::METADATA;
 
 use super::Monitor;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 
@@ -49,7 +49,7 @@ impl Monitor {
                 );
             }
             PeerMessage::Pulled(pulled) => {
-                return self.observe_acknowledgements(datagram, pulled, findings)
+                return self.observe_acknowledgements(datagram, pulled, findings);
             }
             PeerMessage::Queues(it) if it.saves().next().is_some() => {
                 self.cues.push(Cue::SendsSave)
@@ -97,12 +97,12 @@ impl Monitor {
     fn observe_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
         self.voteless = self.voteless & !(1 << node.0) | u8::from(!status.is_voter) << node.0;
         let now = (status.epoch, status.voted_for);
-        self.voters.ballots.insert((now.0, now.1 .0, node.0));
+        self.voters.ballots.insert((now.0, now.1.0, node.0));
         let before = self
             .votes
             .insert(self.directories[node.0 as usize], now)
             .unwrap_or(now);
-        let holds = now == before || now.0 > before.0 || (now.0 == before.0 && before.1 .0 < 0);
+        let holds = now == before || now.0 > before.0 || (now.0 == before.0 && before.1.0 < 0);
         require!(
             self.contradicted
                 .unless(holds, || Fact::Vote(node.0 as usize)),

@@ -6,18 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::contract::peer::{Address, IsrChange};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
+use seedlog_core::metadata::{Image, METADATA, PartitionState, Topic, shard_of};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::commits::{Commits, LastSeen, ReplicaOffsets};
 use super::voters::Voters;
 use crate::cluster::report::facts::{Contradicted, Fact};
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::{UNCLEAN, UNSYNCED};
-use crate::cluster::world::node::{replicas_of, ShardAddress};
+use crate::cluster::world::node::{ShardAddress, replicas_of};
 
 static NO_IMAGE: Image = Image::NONE;
 

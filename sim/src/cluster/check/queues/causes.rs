@@ -7,8 +7,8 @@ use seedlog_core::ids::PartitionId;
 
 use super::periods::{Delivery, QueueId, Value};
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict, Violation};
-use crate::cluster::scenario::workload::{QueuesPlan, COMMITTED_QUEUE, START_DURATION_MS};
+use crate::cluster::report::findings::{Verdict, Violation, require};
+use crate::cluster::scenario::workload::{COMMITTED_QUEUE, QueuesPlan, START_DURATION_MS};
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
 

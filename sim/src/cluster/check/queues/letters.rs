@@ -5,7 +5,7 @@ use seedlog_net::records::Record;
 
 use super::periods::{Origin, QueueId};
 use crate::cluster::history::records_in;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::DEAD_LETTERS;
 use crate::cluster::world::World;
 

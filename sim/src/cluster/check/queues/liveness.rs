@@ -10,7 +10,7 @@ use super::requests::{outcomes_in, sender_of};
 use crate::cluster::check::responses::arrivals::Arrival;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::{COMMITTED_QUEUE, QUEUE_GROUPS, UNCLEAN};
 use crate::cluster::world::World;
 

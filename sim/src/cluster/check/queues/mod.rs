@@ -24,8 +24,8 @@ use configs::ConfigHistory;
 pub use groups::StoredShareGroup;
 pub use periods::is_share_key;
 use periods::{Origin, Period, QueueId};
-pub use requests::acknowledgements_in;
 use requests::Requests;
+pub use requests::acknowledgements_in;
 
 #[derive(Clone, Debug, Default)]
 pub struct Judge {

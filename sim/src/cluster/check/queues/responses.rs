@@ -14,7 +14,7 @@ use crate::cluster::check::contents::Source;
 use crate::cluster::check::responses::arrivals::Arrival;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::{COMMITTED_QUEUE, UNCLEAN, WRITER_PREFIX};
 use crate::cluster::world::World;
 
@@ -95,7 +95,8 @@ impl World {
         if error == ErrorCode::InvalidRecordState {
             self.findings.count("queue-not-holder");
             require!(
-                !all.iter().all(|it| self.surely_holds(queue, it.0, member, arrival)),
+                !all.iter()
+                    .all(|it| self.surely_holds(queue, it.0, member, arrival)),
                 "queue-lock",
                 "{member} of group {group} holds offset {} of {id:?}, and its acknowledgement is refused",
                 all[0].0
@@ -179,7 +180,9 @@ impl World {
         }
         let value = period.values.last();
         require!(
-            value.is_some_and(|it| it.is_done(offset) || (kind == Reject && it.dead_letters.contains(&offset))),
+            value
+                .is_some_and(|it| it.is_done(offset)
+                    || (kind == Reject && it.dead_letters.contains(&offset))),
             "queue-durable",
             "offset {offset} of {id:?} is confirmed, and group {group} has not committed that it is done"
         );
@@ -257,7 +260,9 @@ impl World {
                 .may_be_deposed(id, arrival.node(), arrival.since_us);
         let value = period.values.last().filter(|_| is_judged);
         require!(
-            value.is_none_or(|value| offsets.all(|it| value.dead_letters.contains(&it) || value.is_done(it))),
+            value.is_none_or(
+                |value| offsets.all(|it| value.dead_letters.contains(&it) || value.is_done(it))
+            ),
             "queue-durable",
             "the writer gets a record of {id:?} that group {group} has not committed as a dead letter"
         );
@@ -274,7 +279,8 @@ impl World {
         };
         let mut headers = commits.overlapping(offsets.clone()).map(|(it, _)| it);
         require!(
-            offsets.end <= commits.end && headers.all(|it| !it.is_control() && is_visible(it.base_offset)),
+            offsets.end <= commits.end
+                && headers.all(|it| !it.is_control() && is_visible(it.base_offset)),
             "queue-content",
             "group {group} gets the offsets {offsets:?} of {id:?}, which hold a marker or a record that it must not see"
         );
@@ -305,7 +311,11 @@ impl World {
             let is_done = period.values.last().is_some_and(|it| it.is_done(offset));
             require!(
                 is_older,
-                if is_done { "queue-again" } else { "queue-durable" },
+                if is_done {
+                    "queue-again"
+                } else {
+                    "queue-durable"
+                },
                 "{group} gets offset {offset} of {id:?} with count {count}, and has not committed that during the fetch"
             );
             return Ok(());

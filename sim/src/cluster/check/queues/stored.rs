@@ -7,14 +7,14 @@ use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::image::Image;
 
 use super::groups::Summary;
-use super::periods::{is_share_key, Period, QueueId, Value, EPOCH, MEMBER};
+use super::periods::{EPOCH, MEMBER, Period, QueueId, Value, is_share_key};
 use crate::cluster::history::records_in;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::plan::Cue;
-use crate::cluster::scenario::workload::{QueuesPlan, QUEUE_GROUPS};
-use crate::cluster::world::node::ShardAddress;
+use crate::cluster::scenario::workload::{QUEUE_GROUPS, QueuesPlan};
 use crate::cluster::world::World;
+use crate::cluster::world::node::ShardAddress;
 
 /// A new value for one key of a share group.
 enum Change {

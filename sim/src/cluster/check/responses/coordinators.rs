@@ -8,7 +8,7 @@ use super::{groups, transactions};
 use crate::cluster::check::versions::Versions;
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::timeline::calls::exchange;
 use crate::cluster::world::World;
 

@@ -7,8 +7,8 @@ use seedlog_core::ids::{CallId, ConnId, PartitionId};
 use super::arrivals::{Deletions, ToEnd};
 use crate::cluster::history::metadata::rows;
 use crate::cluster::scenario::workload::{FAR_OFFSET, LATEST};
-use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
+use crate::cluster::world::node::ShardAddress;
 
 /// The time in which a sound broker takes a request to the partition's shard.
 const ARRIVES_WITHIN_US: u64 = 500_000;

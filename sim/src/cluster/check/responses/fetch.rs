@@ -10,7 +10,7 @@ use super::served::Served;
 use crate::cluster::check::contents::Source;
 use crate::cluster::history::metadata::rows;
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 use crate::cluster::world::World;
 

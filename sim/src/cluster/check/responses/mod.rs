@@ -21,14 +21,14 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
-use self::arrivals::{resolve, Arrival};
+use self::arrivals::{Arrival, resolve};
 use self::served::Served;
 use crate::cluster::check::group_requests::claim_in;
 use crate::cluster::clients::errors::{first_error, is_retriable};
 use crate::cluster::history::metadata::rows;
-use crate::cluster::report::findings::{require, Verdict};
-use crate::cluster::world::node::ShardAddress;
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::world::World;
+use crate::cluster::world::node::ShardAddress;
 
 impl World {
     pub fn note_request(

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{parse_header, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
+use seedlog_core::batch::{ATTRIBUTE_LOG_APPEND_TIME, BatchHeader, parse_header};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::log::Log;
@@ -13,12 +13,12 @@ use super::served::Served;
 use crate::cluster::check::monitor::has_setting;
 use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::records_in;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::{
     EARLIEST, EARLIEST_LOCAL, LATEST, MAX_TIMESTAMP, TIMESTAMP_TYPE,
 };
-use crate::cluster::world::turns::touches;
 use crate::cluster::world::World;
+use crate::cluster::world::turns::touches;
 use crate::kernel::clock::Clock;
 
 pub(super) fn check_deleted(
@@ -36,7 +36,12 @@ pub(super) fn check_deleted(
     let end = now.watermark;
     match response.error {
         ErrorCode::None => {
-            require!((offset..=now.durable_start.min(end)).contains(&start), "low-watermark", "{id:?} starts at {start} after a deletion up to {offset}, and has synced the start {}", now.durable_start);
+            require!(
+                (offset..=now.durable_start.min(end)).contains(&start),
+                "low-watermark",
+                "{id:?} starts at {start} after a deletion up to {offset}, and has synced the start {}",
+                now.durable_start
+            );
         }
         ErrorCode::OffsetOutOfRange => {
             require!(
@@ -151,11 +156,7 @@ impl World {
             }
             timestamp => {
                 self.check_lookup(served, *served.ends(isolation).start(), timestamp, response)?;
-                if offset < 0 {
-                    Some(-1)
-                } else {
-                    of_batch
-                }
+                if offset < 0 { Some(-1) } else { of_batch }
             }
         };
         // A replica that has copied a compacted log has not seen every epoch.

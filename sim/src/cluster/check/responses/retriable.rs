@@ -8,14 +8,14 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::pools::Pool;
 
-use super::arrivals::{is_same_topic, resolve, Arrival};
+use super::arrivals::{Arrival, is_same_topic, resolve};
 use super::{groups, transactions};
 use crate::cluster::clients::errors::is_retriable;
 use crate::cluster::history::metadata::rows;
 use crate::cluster::report::excuses::Excuse;
-use crate::cluster::report::findings::{require, Verdict};
-use crate::cluster::world::node::ShardAddress;
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::world::World;
+use crate::cluster::world::node::ShardAddress;
 
 impl World {
     /// Judges a response's retriable errors. `released` is the bytes held by all requests that this turn answers.

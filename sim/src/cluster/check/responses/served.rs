@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use seedlog_core::ids::PartitionId;
 
 use crate::cluster::check::commits::ReplicaOffsets;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 
 /// The offsets of a replica on the responding broker, before the request and now.
 #[derive(Clone, Copy)]

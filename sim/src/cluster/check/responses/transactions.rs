@@ -52,10 +52,10 @@ pub fn fits(
     match error {
         ErrorCode::None => {}
         ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch => {
-            return !is_current || value.is_forced
+            return !is_current || value.is_forced;
         }
         ErrorCode::InvalidProducerIdMapping => {
-            return producer_of(request).is_none_or(|(id, _)| id != value.producer_id)
+            return producer_of(request).is_none_or(|(id, _)| id != value.producer_id);
         }
         ErrorCode::InvalidTxnState => return !is_ongoing,
         ErrorCode::TransactionalIdNotFound => return false,

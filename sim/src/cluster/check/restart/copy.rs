@@ -11,8 +11,8 @@ use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 
 use crate::choices::Choices;
-use crate::cluster::world::node::replicas_of;
 use crate::cluster::world::World;
+use crate::cluster::world::node::replicas_of;
 use crate::disk::SimDisk;
 use crate::draws::Draws;
 use crate::kernel::Host;

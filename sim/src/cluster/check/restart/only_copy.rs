@@ -3,25 +3,25 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
-use seedlog_core::log::journal::PAGE;
 use seedlog_core::log::SET_ASIDE;
+use seedlog_core::log::journal::PAGE;
 use seedlog_core::partition::Replica;
-use seedlog_core::shard::{Shard, LOCAL_STORE};
+use seedlog_core::shard::{LOCAL_STORE, Shard};
 use seedlog_net::records;
 
-use super::copy::CONN;
 use super::Restarted;
+use super::copy::CONN;
 use crate::choices::Choices;
 use crate::cluster::check::contents::Source;
 use crate::cluster::clients::Route;
 use crate::cluster::faults::damaged_files::{DamageKind, FileDamage};
 use crate::cluster::history::records_of;
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::words::InWords;
-use crate::cluster::world::node::{replicas_of, METADATA_JOURNAL};
 use crate::cluster::world::World;
-use crate::disk::faults::{Ending, FaultKind};
+use crate::cluster::world::node::{METADATA_JOURNAL, replicas_of};
 use crate::disk::SimDisk;
+use crate::disk::faults::{Ending, FaultKind};
 use crate::kernel::wrong_entry;
 
 impl World {

@@ -15,11 +15,11 @@ use super::exchange::{Exchange, Sent, Turn};
 use super::logins::Logins;
 use super::model::Model;
 use super::quotas::{Charges, Throttle};
-use super::visibility::{check_assignment, Visibility};
+use super::visibility::{Visibility, check_assignment};
 use crate::cluster::check::monitor::Monitor;
-use crate::cluster::history::tenancy::{is_tenant_topic, Login, Peer, SECRET};
-use crate::cluster::history::{records_in, records_of, History};
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::history::tenancy::{Login, Peer, SECRET, is_tenant_topic};
+use crate::cluster::history::{History, records_in, records_of};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 use crate::cluster::world::node::ShardAddress;
 use crate::wire::token;
 

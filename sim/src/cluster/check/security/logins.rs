@@ -8,8 +8,8 @@ use seedlog_core::time::Instant;
 
 use super::exchange::Exchange;
 use super::model::{Model, Offsets, Policy};
-use crate::cluster::history::tenancy::{password_of, LOGIN_TIMEOUT_MS, REAUTH_MS};
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::history::tenancy::{LOGIN_TIMEOUT_MS, REAUTH_MS, password_of};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 use crate::wire::token;
 
 /// The default of `sasl.oauthbearer.clock.skew.seconds`.

@@ -12,11 +12,11 @@ use seedlog_core::api::AclOperation::{self, *};
 use seedlog_core::api::{AclBinding, AclPatternType, AclPermission, AclResourceType};
 use seedlog_core::api::{ENTITY_CLIENT_ID, ENTITY_USER};
 use seedlog_core::ids::Uuid;
-use seedlog_core::image::{decode_records, AuthorizerMode, QuotaRecord, Record};
+use seedlog_core::image::{AuthorizerMode, QuotaRecord, Record, decode_records};
 
 use crate::cluster::check::commits::Commits;
 use crate::cluster::history::records_in;
-use crate::cluster::history::tenancy::{is_tenant_topic, Peer, TAG};
+use crate::cluster::history::tenancy::{Peer, TAG, is_tenant_topic};
 use crate::cluster::report::findings::Verdict;
 
 /// A range of metadata offsets. The broker was at one of them when it decided a request.

@@ -10,7 +10,7 @@ use seedlog_core::time::Instant;
 
 use super::exchange::Exchange;
 use super::model::Quota;
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 
 /// The burst that `docs/security.md` promises, as a time at the quota's rate.
 const BURST_MS: u64 = 1_000;

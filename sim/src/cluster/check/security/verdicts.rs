@@ -8,10 +8,10 @@ use seedlog_core::image::AuthorizerMode;
 
 use super::exchange::Exchange;
 use super::model::{Offsets, Policy};
+use super::needs::{COUNTERS, Need};
 use super::needs::{error_for, hides_last_need, name_of, needs, topic, transaction};
-use super::needs::{Need, COUNTERS};
 use crate::cluster::history::tenancy::{PASSING, ROOT, TOPICS};
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 
 impl Exchange<'_> {
     pub fn check_rights(&self, findings: &mut Findings) -> Verdict {

@@ -7,7 +7,7 @@ use super::exchange::Exchange;
 use super::model::Right;
 use super::needs::{cluster, group, needs, topic};
 use crate::cluster::history::tenancy::{ABSENT, GROUPS, HIDDEN, PASSING, TOPICS};
-use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::findings::{Findings, Verdict, require};
 
 #[derive(Clone, Debug, Default)]
 pub struct Visibility {

@@ -18,7 +18,7 @@ use crate::cluster::check::groups::group_records;
 use crate::cluster::check::monitor::Monitor;
 use crate::cluster::history::outcomes::{Outcomes, Witness, Written};
 use crate::cluster::history::{is_commit_marker, records_in, written};
-use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::report::findings::{Findings, Verdict, Violation, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::UNCLEAN;

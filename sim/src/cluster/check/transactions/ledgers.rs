@@ -15,7 +15,7 @@ use crate::cluster::check::commits::Commits;
 use crate::cluster::check::groups::group_records;
 use crate::cluster::check::versions::Versions;
 use crate::cluster::history::records_in;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::plan::Cue;
 
 #[derive(Clone, Debug, Default)]

@@ -7,7 +7,7 @@ use seedlog_core::api::AbortedTransaction;
 use seedlog_core::batch::BatchHeader;
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::words::InWords;
 
 /// The marker that has ended a batch's transaction.

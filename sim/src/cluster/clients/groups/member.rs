@@ -9,13 +9,13 @@ use seedlog_core::ids::NodeId;
 
 use super::assignor::Known;
 use super::membership::{GroupProtocol, MemberConfig, MemberState, Membership};
-use super::{commit, fetch_offsets, FEEDS};
+use super::{FEEDS, commit, fetch_offsets};
+use crate::cluster::clients::PATIENT_US;
 use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::PATIENT_US;
-use crate::cluster::history::drills::{Action, Members, Standing, MEMBER_GROUPS, SLOTS};
 use crate::cluster::history::Phase;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::history::drills::{Action, MEMBER_GROUPS, Members, SLOTS, Standing};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::plan::Kind;
 use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 

@@ -8,7 +8,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded::{self, Assignment, Subscription};
 use seedlog_core::ids::PartitionId;
 
-use super::assignor::{assign, by_id, by_name, named_ids, Known};
+use super::assignor::{Known, assign, by_id, by_name, named_ids};
 use crate::cluster::clients::context::Context;
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::metadata::partition_id;

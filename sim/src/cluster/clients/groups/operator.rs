@@ -8,15 +8,15 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::consumer::topic_ref;
 
-use super::{commit, fetch_offsets, FEEDS};
+use super::{FEEDS, commit, fetch_offsets};
 use crate::choices::Choices;
 use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::history::drills::{Action, Drill, MEMBER_GROUPS, SLOTS};
 use crate::cluster::history::Phase;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::history::drills::{Action, Drill, MEMBER_GROUPS, SLOTS};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::plan::Kind;
-use crate::cluster::scenario::workload::{TopicPlan, SHORT_SESSION_MS};
+use crate::cluster::scenario::workload::{SHORT_SESSION_MS, TopicPlan};
 
 /// A group without members. The operator commits offsets of `OWN_TOPIC` to it, and deletes and recreates that topic.
 const OWN_GROUP: &str = "g2";

@@ -5,9 +5,9 @@ use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes, Script};
-use crate::cluster::history::proxy::{batch_of, ProxyRequest, INVALID_TIMESTAMP};
-use crate::cluster::history::{records_of, Phase};
+use crate::cluster::clients::context::{Context, Outgoing, Routes, Script, unexpected_response};
+use crate::cluster::history::proxy::{INVALID_TIMESTAMP, ProxyRequest, batch_of};
+use crate::cluster::history::{Phase, records_of};
 use crate::cluster::report::findings::{Verdict, Violation};
 
 /// The longest pause before an idle connection polls for work again.

@@ -6,9 +6,9 @@ use seedlog_core::api::Response;
 use seedlog_core::ids::PartitionId;
 
 use super::sequenced::Sequenced;
-use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes, Script};
-use crate::cluster::history::proxy::{HttpRequest, INVALID_TIMESTAMP};
+use crate::cluster::clients::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use crate::cluster::history::Phase;
+use crate::cluster::history::proxy::{HttpRequest, INVALID_TIMESTAMP};
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::HttpPlan;
 

@@ -1,12 +1,12 @@
 //! Batches of every size and codec, and batches that are wrong on purpose.
 
 use bytes::Bytes;
-use seedlog_core::batch::{complete, HEAD_LEN};
+use seedlog_core::batch::{HEAD_LEN, complete};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records;
 use seedlog_net::records::Record;
 
-use super::{is_stamped, BATCH_MAX};
+use super::{BATCH_MAX, is_stamped};
 use crate::cluster::clients::context::{Context, Route};
 use crate::cluster::scenario::workload::{EXPIRING, PLAIN, STAMPED};
 use crate::wire::packed::{packed, repeated};

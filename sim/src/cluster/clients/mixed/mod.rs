@@ -16,8 +16,8 @@ use super::context::{Context, Route};
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
-    TopicPlan, CLEANUP_POLICY, EXPIRING, FLUSH_MS, IMPORTED, KEYED, PLAIN, RETENTION_BYTES,
-    RETENTION_MS, STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, UNSYNCED, WIDE, WINDOWED,
+    CLEANUP_POLICY, EXPIRING, FLUSH_MS, IMPORTED, KEYED, PLAIN, RETENTION_BYTES, RETENTION_MS,
+    STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, TopicPlan, UNSYNCED, WIDE, WINDOWED,
 };
 
 /// The `max.message.bytes` of the topic `stamped`.

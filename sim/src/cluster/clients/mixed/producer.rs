@@ -13,7 +13,7 @@ use super::{by_topic, is_lasting, some_led_by};
 use crate::cluster::clients::context::{Context, Outgoing, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::Phase;
-use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::workload::{PLAIN, STAMPED};
 
 #[derive(Clone, Default)]
@@ -162,7 +162,7 @@ impl Script for MixedProducer {
             }
             None if !cx.has_mixed_load() => return None,
             None if self.is_idempotent && (self.id.is_none() || cx.draw.chance(1, 40)) => {
-                return Some(cx.producer_id_request())
+                return Some(cx.producer_id_request());
             }
             None => self.fill(routes, cx)?,
         };

@@ -8,11 +8,11 @@ use seedlog_core::ids::PartitionId;
 use seedlog_net::consumer::topic_ref;
 
 use super::{by_topic, is_lasting, some_led_by};
+use crate::cluster::clients::PATIENT_US;
 use crate::cluster::clients::context::{Context, Outgoing, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::PATIENT_US;
-use crate::cluster::history::{batches_of, Phase};
-use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::history::{Phase, batches_of};
+use crate::cluster::report::findings::{Violation, require};
 use crate::cluster::scenario::workload::{
     EARLIEST, EARLIEST_LOCAL, KEYED, LATEST, MAX_TIMESTAMP, TRIMMED,
 };

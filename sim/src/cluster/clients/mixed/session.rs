@@ -7,8 +7,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{ConnId, NodeId, PartitionId};
 
 use super::{by_topic, is_lasting};
-use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes, Script};
-use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::clients::context::{Context, Outgoing, Routes, Script, unexpected_response};
+use crate::cluster::report::findings::{Violation, require};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 
 #[derive(Clone, Default)]

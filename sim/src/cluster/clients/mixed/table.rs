@@ -9,8 +9,8 @@ use seedlog_net::records::Record;
 use crate::choices::Choices;
 use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::history::{records_of, Phase};
-use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::history::{Phase, records_of};
+use crate::cluster::report::findings::{Violation, require};
 use crate::cluster::scenario::workload::{TABLE, WINDOWED};
 
 /// The only writer of its topic. In the topic with tombstones, it also reads the log repeatedly.

@@ -14,7 +14,7 @@ use crate::cluster::clients::probes::set_configs;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{
-    QueuesPlan, COMMITTED_QUEUE, DEAD_LETTERS, QUEUE_GROUPS, START_DURATION_MS,
+    COMMITTED_QUEUE, DEAD_LETTERS, QUEUE_GROUPS, QueuesPlan, START_DURATION_MS,
 };
 
 /// The number of requests after which the operator stops waiting for a group to be empty.

@@ -11,13 +11,13 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::message;
 
 use crate::cluster::clients::context::{
-    unexpected_response, usual_timeout_us, Context, Outgoing, Route, Routes, Script,
+    Context, Outgoing, Route, Routes, Script, unexpected_response, usual_timeout_us,
 };
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::queues::{Held, Member};
-use crate::cluster::history::{records_of, Phase};
+use crate::cluster::history::{Phase, records_of};
 use crate::cluster::report::findings::Violation;
-use crate::cluster::scenario::workload::{QueuesPlan, PROXY_PREFIX, UNCLEAN};
+use crate::cluster::scenario::workload::{PROXY_PREFIX, QueuesPlan, UNCLEAN};
 
 /// The length of the job that a worker takes while the cluster is idle. The job outlasts the minute after which a broker
 /// unloads a queue that nobody fetches.

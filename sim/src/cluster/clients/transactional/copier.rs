@@ -10,19 +10,19 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use super::dialect::Dialect;
 use super::producer::Producer;
 use super::reader::{Fetching, READ_COMMITTED};
-use super::steps::{any_ending, is_copy, Batch, Offset, Step};
+use super::steps::{Batch, Offset, Step, any_ending, is_copy};
 use crate::cluster::clients::context::{
-    usual_timeout_us, Context, Outgoing, Route, Routes, Script,
+    Context, Outgoing, Route, Routes, Script, usual_timeout_us,
 };
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::groups::membership::{
     GroupProtocol, MemberConfig, Membership, OF_MEMBERSHIP,
 };
-use crate::cluster::history::outcomes::Input;
 use crate::cluster::history::Phase;
+use crate::cluster::history::outcomes::Input;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::plan::Plan;
-use crate::cluster::scenario::workload::{TransactionsPlan, SHORT_SESSION_MS, TRANSACTION_GROUPS};
+use crate::cluster::scenario::workload::{SHORT_SESSION_MS, TRANSACTION_GROUPS, TransactionsPlan};
 
 #[derive(Clone, Default)]
 pub struct Copier {

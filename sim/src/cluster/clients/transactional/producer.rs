@@ -12,7 +12,7 @@ use seedlog_core::ids::NodeId;
 use super::dialect::Dialect;
 use super::session::{Circumstances, ProducerSession, Reaction, Responder};
 use super::steps::{Offset, Step};
-use crate::cluster::clients::context::{unexpected_response, Context, Outgoing, Routes};
+use crate::cluster::clients::context::{Context, Outgoing, Routes, unexpected_response};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::outcomes::{Witness, Written};
 use crate::cluster::history::{Phase, Promise};
@@ -305,13 +305,13 @@ impl Producer {
         let in_flight = self.in_flight;
         let reaction = match (&response, in_flight) {
             (Response::FindCoordinator(response), _) => {
-                return self.found(response, cx).map(|()| true)
+                return self.found(response, cx).map(|()| true);
             }
             (Response::InitProducerId(response), Some(InFlight::Init(place))) => {
                 self.initialized(response, place, cx)?
             }
             (Response::Produce(response), Some(InFlight::Step)) => {
-                return self.produced(&response.topics[0].partitions[0], cx)
+                return self.produced(&response.topics[0].partitions[0], cx);
             }
             // An earlier response on this connection has ended the step.
             (Response::Produce(_), _) => return Ok(false),
@@ -409,7 +409,7 @@ impl Producer {
                 self.judge(Responder::Coordinator, response.error, cx)?
             }
             (Response::TxnOffsetCommit(response), Some(Step::CommitOffset(offset))) => {
-                return self.committed_offset(&offset, response.topics[0].partitions[0].error, cx)
+                return self.committed_offset(&offset, response.topics[0].partitions[0].error, cx);
             }
             (Response::OffsetCommit(_), Some(Step::CommitOutside(_))) => {
                 cx.allows(first_error(response), &[])?;
@@ -420,7 +420,7 @@ impl Producer {
                 return Ok(Reaction::Done);
             }
             (Response::EndTxn(response), Some(Step::End(is_commit))) => {
-                return self.ended(is_commit, response, cx)
+                return self.ended(is_commit, response, cx);
             }
             (other, _) => return Err(unexpected_response(other)),
         };

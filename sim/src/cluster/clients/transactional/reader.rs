@@ -10,11 +10,11 @@ use seedlog_net::consumer::Isolation;
 use seedlog_net::records::Record;
 
 use crate::cluster::clients::context::{
-    unexpected_response, Context, Outgoing, Route, Routes, Script,
+    Context, Outgoing, Route, Routes, Script, unexpected_response,
 };
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
-use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::report::findings::{Violation, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::workload::LATEST;
 

@@ -7,7 +7,7 @@ use seedlog_net::records::{self, Record};
 use super::session::ProducerSession;
 use crate::cluster::clients::context::{Context, Route};
 use crate::cluster::history::outcomes::{Input, Written};
-use crate::cluster::history::{written, Promise, MARKER_KEYS};
+use crate::cluster::history::{MARKER_KEYS, Promise, written};
 use crate::cluster::report::findings::Verdict;
 
 /// A batch for one partition. Its records are made when it is first sent.

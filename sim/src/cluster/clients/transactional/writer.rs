@@ -4,11 +4,11 @@ use seedlog_core::api::{Request, Response};
 
 use super::dialect::Dialect;
 use super::producer::Producer;
-use super::steps::{any_ending, Batch, Offset, Step};
+use super::steps::{Batch, Offset, Step, any_ending};
 use crate::cluster::clients::context::{Context, Outgoing, Route, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
-use crate::cluster::scenario::workload::{TransactionsPlan, TRANSACTION_GROUPS};
+use crate::cluster::scenario::workload::{TRANSACTION_GROUPS, TransactionsPlan};
 
 /// The group of all writers' offsets, so that their pending offsets share few keys. It has no members.
 const GROUP: &str = TRANSACTION_GROUPS[0];

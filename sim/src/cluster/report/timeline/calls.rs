@@ -6,7 +6,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{PartitionId, Uuid};
 
-use super::event::{name_of, Event, Kind, METADATA_NAME};
+use super::event::{Event, Kind, METADATA_NAME, name_of};
 use super::transactions;
 use crate::cluster::check::queues::acknowledgements_in;
 use crate::cluster::clients::errors::first_error;

@@ -1,6 +1,6 @@
 //! The events of one partition or group as text, with a column for each node.
 
-use super::event::{seconds, Event, Kind, Lane};
+use super::event::{Event, Kind, Lane, seconds};
 use super::explanation::Explanation;
 use crate::cluster::check::commits::ReplicaOffsets;
 
@@ -122,7 +122,7 @@ impl Explanation {
                 Kind::Call | Kind::Replication
                     if !event.is_routine && shown_calls.contains(&sentence) =>
                 {
-                    continue
+                    continue;
                 }
                 Kind::Call | Kind::Replication => shown_calls.push(sentence.clone()),
                 Kind::State if event.is_routine || event.subjects.is_empty() => {}

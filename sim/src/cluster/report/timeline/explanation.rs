@@ -6,7 +6,7 @@ use seedlog_core::group::partition_of;
 use seedlog_core::metadata::OFFSETS_TOPIC;
 
 use super::disputed::Disputed;
-use super::event::{seconds, Event, Lane, Timeline, METADATA_NAME};
+use super::event::{Event, Lane, METADATA_NAME, Timeline, seconds};
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::Findings;
 use crate::cluster::scenario::plan::{Plan, Target};

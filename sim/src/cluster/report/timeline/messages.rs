@@ -9,7 +9,7 @@ use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::metadata::METADATA;
 use seedlog_net::records;
 
-use super::event::{name_of, Event, Kind};
+use super::event::{Event, Kind, name_of};
 use super::transactions;
 
 /// Phrases about partitions, each without the partition's name.

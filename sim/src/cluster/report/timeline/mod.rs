@@ -16,4 +16,4 @@ mod tests;
 mod transactions;
 
 pub use event::Timeline;
-pub use explanation::{explain, Explanation};
+pub use explanation::{Explanation, explain};

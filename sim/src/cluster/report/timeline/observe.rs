@@ -1,19 +1,19 @@
 //! Records a world's events in its timeline. Each method does nothing in a run without a timeline.
 
 use seedlog_core::api::{Request, Response};
-use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use seedlog_core::contract::Note;
+use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use seedlog_core::contract::{Audit, AuditEvent};
 use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
 use seedlog_core::image::{Image, PartitionState};
 
-use super::event::{name_of, Arrival, Event, Kind, Lane, METADATA_NAME};
+use super::event::{Arrival, Event, Kind, Lane, METADATA_NAME, name_of};
 use super::{calls, messages, transactions};
 use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::world::node::{replicas_of, ShardAddress};
 use crate::cluster::world::World;
+use crate::cluster::world::node::{ShardAddress, replicas_of};
 use crate::kernel::trace::words::noted;
 
 /// The transit time that a timeline shows for a client's request or response.
@@ -307,7 +307,7 @@ impl World {
             .calls
             .range(..=(conn, CallId(u64::MAX)))
             .next_back();
-        let last = last.map_or(CallId(0), |it| it.0 .1);
+        let last = last.map_or(CallId(0), |it| it.0.1);
         let call = (conn, response.map_or(last, |it| it.0));
         let Some((node, request)) = timeline.calls.remove(&call) else {
             return;

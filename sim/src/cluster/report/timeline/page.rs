@@ -1,6 +1,6 @@
 //! A run as one self-contained HTML page. `page.html` draws it from the JSON that this file embeds.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::event::{Event, Lane};
 use super::explanation::Explanation;

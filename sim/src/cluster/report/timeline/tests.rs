@@ -5,7 +5,7 @@ use seedlog_core::planted::Bug;
 use super::event::Event;
 use super::explain;
 use crate::cluster::scenario::plan::Plan;
-use crate::cluster::{run, Options};
+use crate::cluster::{Options, run};
 
 const OUTAGE: &str =
     "sim 3\npace_ms 10\ntopic orders\ngroup billing\nat 2s power-loss all for 200ms\n";
@@ -41,9 +41,10 @@ fn an_account_tells_of_the_partition_or_group_in_focus() {
         "{}",
         run.columns()
     );
-    assert!(run
-        .focus("orders/1")
-        .is_err_and(|it| it.contains("orders/0")));
+    assert!(
+        run.focus("orders/1")
+            .is_err_and(|it| it.contains("orders/0"))
+    );
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Puts the requests, datagrams and events of transactions into words.
 
 use seedlog_core::api::{PartitionFetched, Request, Response};
-use seedlog_core::contract::peer::{PartitionMarker, PeerMessage};
 use seedlog_core::contract::TransactionEvent;
+use seedlog_core::contract::peer::{PartitionMarker, PeerMessage};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::partition_of;
 use seedlog_core::ids::PartitionId;
@@ -42,11 +42,7 @@ pub fn subjects(request: &Request) -> Vec<String> {
 }
 
 pub fn outcome(is_commit: bool) -> &'static str {
-    if is_commit {
-        "commit"
-    } else {
-        "abort"
-    }
+    if is_commit { "commit" } else { "abort" }
 }
 
 pub fn describe_request(request: &Request) -> Option<String> {

@@ -2,12 +2,12 @@
 
 use super::time;
 use crate::cluster::check::rules::{REPLACED, RULES};
-use crate::cluster::scenario::expect::{Expectation, COMPARISONS, COUNTS};
+use crate::cluster::scenario::expect::{COMPARISONS, COUNTS, Expectation};
 use crate::cluster::scenario::line::{Line, TextError};
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
-    GroupPlan, HttpPlan, QueuesPlan, Setting, TopicPlan, TransactionsPlan, Workload, QUEUE_GROUPS,
-    RETENTION_BYTES, RETENTION_MS, TRANSACTION_GROUPS,
+    GroupPlan, HttpPlan, QUEUE_GROUPS, QueuesPlan, RETENTION_BYTES, RETENTION_MS, Setting,
+    TRANSACTION_GROUPS, TopicPlan, TransactionsPlan, Workload,
 };
 
 /// These bounds keep a run within the hundred clients that the world can distinguish.

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use super::{declarations, faults, time};
 use crate::cluster::scenario::line::{Line, TextError};
-use crate::cluster::scenario::plan::{Plan, DURATION_MAX_MS, UNTIL_END};
+use crate::cluster::scenario::plan::{DURATION_MAX_MS, Plan, UNTIL_END};
 use crate::cluster::scenario::workload::RETENTION_MS;
 
 /// The words that can begin a line in `sim 3`, besides the header keys and `at`.
@@ -102,11 +102,11 @@ fn read_header(text: &str) -> Result<Plan, TextError> {
             "sim" if nth > 0 => return Err(line.error("`sim 3` must be the first line")),
             "sim" => plan.is_sim_3 = read_version(&mut line)?,
             _ if WORDS.contains(&key) && !plan.is_sim_3 => {
-                return Err(line.error(format!("to use `{key}`, begin the file with `sim 3`")))
+                return Err(line.error(format!("to use `{key}`, begin the file with `sim 3`")));
             }
             "at" | "topic" | "group" => continue,
             "chaos_ms" if plan.is_sim_3 => {
-                return Err(line.error("in `sim 3` this is a line such as `duration 9s`"))
+                return Err(line.error("in `sim 3` this is a line such as `duration 9s`"));
             }
             "duration" => plan.chaos_ms = time::read(&mut line, DURATION_MAX_MS)?,
             "clients" => declarations::clients(&mut line, &mut plan)?,

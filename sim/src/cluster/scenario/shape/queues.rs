@@ -3,7 +3,7 @@
 use super::transactions::CHAOS_MAX_MS;
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::{Cue, Fault, Kind, Plan, Target};
-use crate::cluster::scenario::workload::{QueuesPlan, QUEUE_GROUPS};
+use crate::cluster::scenario::workload::{QUEUE_GROUPS, QueuesPlan};
 
 impl Plan {
     pub(super) fn add_queues(&mut self, draw: &mut Choices) {

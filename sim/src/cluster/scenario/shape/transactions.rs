@@ -3,7 +3,7 @@
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::{Cue, Fault, Kind, Plan, Target};
 use crate::cluster::scenario::workload::{
-    TopicPlan, TransactionsPlan, RETENTION_BYTES, RETENTION_MS,
+    RETENTION_BYTES, RETENTION_MS, TopicPlan, TransactionsPlan,
 };
 
 pub const CHAOS_MAX_MS: u64 = 8_000;

@@ -4,8 +4,8 @@
 //! apart. But the failure is far more likely with the same settings and the faults just before it than in a random
 //! plan. So the shrinker searches for it again among such plans, under other seeds.
 
-use rand_chacha::rand_core::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::lines::Lines;
 

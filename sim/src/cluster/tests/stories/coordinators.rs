@@ -6,7 +6,7 @@ use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_core::planted::Bug;
 use seedlog_net::consumer::topic_ref;
 
-use super::{plan_of, reassignment, send_to, without_clients, TOPIC};
+use super::{TOPIC, plan_of, reassignment, send_to, without_clients};
 use crate::cluster::world::World;
 
 fn move_group(world: &mut World, replicas: &[NodeId]) {

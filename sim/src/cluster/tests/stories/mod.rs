@@ -24,7 +24,7 @@ use seedlog_net::consumer::topic_ref;
 use seedlog_net::records;
 
 use crate::choices::Choices;
-use crate::cluster::clients::{probes, Route};
+use crate::cluster::clients::{Route, probes};
 use crate::cluster::report::findings::readable;
 use crate::cluster::scenario::plan::{Kind, Plan};
 use crate::cluster::world::{Event, Options, World};
@@ -200,7 +200,7 @@ fn answer(response: &Response) -> String {
     let error = match response {
         Response::Produce(it) => match &it.topics[0].partitions[0] {
             returned if returned.base_offset >= 0 => {
-                return format!("acknowledged at {}", returned.base_offset)
+                return format!("acknowledged at {}", returned.base_offset);
             }
             returned => returned.error,
         },
@@ -212,7 +212,7 @@ fn answer(response: &Response) -> String {
             return format!(
                 "{:?}",
                 Vec::from_iter(it.brokers.iter().map(|it| it.node.0))
-            )
+            );
         }
         Response::DeleteRecords(it) => it.topics[0].partitions[0].error,
         Response::CreateTopics(it) => it.topics[0].error,

@@ -3,7 +3,7 @@
 use seedlog_core::planted::Bug;
 use seedlog_net::records;
 
-use super::{plan_of, reassignment, route_of, send_to, without_clients, NodeId, TOPIC};
+use super::{NodeId, TOPIC, plan_of, reassignment, route_of, send_to, without_clients};
 use crate::cluster::clients::Route;
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;

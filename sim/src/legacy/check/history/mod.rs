@@ -9,13 +9,13 @@ mod offsets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
+use seedlog_core::batch::{ATTRIBUTE_LOG_APPEND_TIME, BatchHeader};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{ConnId, NodeId, Uuid};
 
 use self::lookup::Lookup;
 use self::offsets::Offsets;
-use super::answers::{is_allowed, Api, Why};
+use super::answers::{Api, Why, is_allowed};
 use super::shared::Shared;
 use super::wall_clock::WallClock;
 use crate::cluster::Records;

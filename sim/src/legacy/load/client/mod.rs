@@ -8,13 +8,13 @@ use seedlog_core::api::PartitionFetched;
 use seedlog_core::ids::ConnId;
 use seedlog_net::client::Connection;
 
+use super::Role;
 use super::admin::Churn;
 use super::batches::Sent;
 use super::moment::Moment;
 use super::ops::{Asked, Epoch, Op, Reading, WHOLE};
 use super::script::{Scene, Script};
-use super::shared::{used, Use};
-use super::Role;
+use super::shared::{Use, used};
 use crate::draws::Draws;
 use crate::legacy::check::history::History;
 use crate::legacy::check::part::Part;

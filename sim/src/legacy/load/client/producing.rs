@@ -7,7 +7,7 @@ use seedlog_net::records::Producer;
 use super::{Client, IN_FLIGHT_MAX};
 use crate::legacy::check::history::History;
 use crate::legacy::check::part::Part;
-use crate::legacy::load::batches::{build, sizes, Flaw, Sent, BATCH_MAX};
+use crate::legacy::load::batches::{BATCH_MAX, Flaw, Sent, build, sizes};
 use crate::legacy::load::ops::Op;
 use crate::legacy::load::records::PREFIX;
 use crate::legacy::plan::{Choices, Feature};

@@ -5,7 +5,7 @@ use seedlog_core::error_code::ErrorCode;
 
 use super::commits::{all_feeds, judge_fetched, query};
 use super::reader::Reader;
-use super::scene::{Scene, GROUPS, KEYED};
+use super::scene::{GROUPS, KEYED, Scene};
 use crate::legacy::check::groups::Broken;
 use crate::legacy::load::ops::fetch_request;
 

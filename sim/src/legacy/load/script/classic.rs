@@ -6,7 +6,7 @@ use seedlog_core::group::embedded::{self, Assignment, PartitionsByName, Subscrip
 
 use super::member::Member;
 use super::process::{Phase, Process};
-use super::scene::{feed_name, feed_named, group_name, Next, Scene, REBALANCE_MS, SESSION_MS};
+use super::scene::{Next, REBALANCE_MS, SESSION_MS, Scene, feed_name, feed_named, group_name};
 use crate::legacy::check::drill::Deed;
 
 impl Member {

@@ -4,7 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::process::Process;
-use super::scene::{feed_named, group_name, Next, Scene, FEEDS_FROM, MOST_PARTITIONS, OWN};
+use super::scene::{FEEDS_FROM, MOST_PARTITIONS, Next, OWN, Scene, feed_named, group_name};
 use crate::legacy::check::groups::{Broken, Feed, Group};
 use crate::legacy::load::ops::named;
 

@@ -8,7 +8,7 @@ use seedlog_core::error_code::ErrorCode;
 use super::member::Member;
 use super::process::{Phase, Process};
 use super::scene::{
-    feed_name, group_name, Next, Scene, FEEDS_FROM, FIRST_PARTITIONS, LATE, REBALANCE_MS,
+    FEEDS_FROM, FIRST_PARTITIONS, LATE, Next, REBALANCE_MS, Scene, feed_name, group_name,
 };
 use crate::legacy::check::groups::Feed;
 

@@ -1,6 +1,6 @@
 //! The operator waits until the groups are stable (G6), and then begins one drill after another (`check/drill.rs`).
 
-use super::scene::{Scene, GROUPS, LATE, MEMBERS, MOST_PARTITIONS, SESSION_MS};
+use super::scene::{GROUPS, LATE, MEMBERS, MOST_PARTITIONS, SESSION_MS, Scene};
 use crate::disk::faults::FaultKind;
 use crate::legacy::check::drill::{Deed, Drill};
 

@@ -5,8 +5,8 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::commits;
-use super::process::{some_topics, Fate, Phase, Process};
-use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, LATE, MEMBERS, SESSION_US};
+use super::process::{Fate, Phase, Process, some_topics};
+use super::scene::{HEARTBEAT_MS, LATE, MEMBERS, Next, SESSION_US, Scene, group_name, waits_us};
 use crate::choices::Choices;
 use crate::legacy::check::groups::{Group, Standing};
 use crate::legacy::load::moment::SLOW_US;

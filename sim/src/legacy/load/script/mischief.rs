@@ -1,8 +1,8 @@
 //! What a member does besides its protocol: at random while there are faults, and as it is told in a drill.
 
 use super::member::Member;
-use super::process::{some_topics, Fate, Phase, Process};
-use super::scene::{Scene, REBALANCE_MS, SESSION_US};
+use super::process::{Fate, Phase, Process, some_topics};
+use super::scene::{REBALANCE_MS, SESSION_US, Scene};
 use crate::legacy::check::drill::Deed;
 
 impl Member {
@@ -18,7 +18,7 @@ impl Member {
                 return Fate::Ends(now_us + scene.choice.between(1, most_us));
             }
             2 | 8 if !me.held.is_empty() => {
-                return Fate::Sleeps(now_us + scene.choice.between(SESSION_US / 2, 3 * SESSION_US))
+                return Fate::Sleeps(now_us + scene.choice.between(SESSION_US / 2, 3 * SESSION_US));
             }
             3 | 4 if me.phase == Phase::Works => self.leave(me, scene),
             5 | 6 if !me.is_classic && me.phase == Phase::Works => self.resubscribe(me, scene),

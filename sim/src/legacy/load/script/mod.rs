@@ -17,11 +17,11 @@ mod writer;
 
 use seedlog_core::api::{Request, Response};
 
-use crate::legacy::plan::{Feature, Plan, HOUR_US};
+use crate::legacy::plan::{Feature, HOUR_US, Plan};
 use scene::{GROUPS, MEMBERS};
 
 pub use after_cut::read_after_cut;
-pub use scene::{settings, waits_us, Next, Scene, KEYED, OFFSETS};
+pub use scene::{KEYED, Next, OFFSETS, Scene, settings, waits_us};
 
 #[derive(Clone, Debug)]
 enum Kind {

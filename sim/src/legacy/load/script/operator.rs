@@ -6,8 +6,8 @@ use seedlog_core::error_code::ErrorCode;
 
 use super::commits::{self, all_feeds, feeds_of};
 use super::drills::{Drills, Task};
-use super::scene::{create, feed_name, group_name, is_created, Next, Scene};
 use super::scene::{FEEDS_FROM, FIRST_PARTITIONS, GROUPS, LATE, MOST_PARTITIONS, OWN};
+use super::scene::{Next, Scene, create, feed_name, group_name, is_created};
 use crate::legacy::check::groups::Feed;
 use crate::legacy::load::ops::named;
 

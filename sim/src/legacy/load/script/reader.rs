@@ -6,7 +6,7 @@ use seedlog_core::batch::HEAD_LEN;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{Next, Scene, KEYED};
+use super::scene::{KEYED, Next, Scene};
 use super::writer::{time_at, value_at};
 use crate::legacy::check::groups::Broken;
 use crate::legacy::check::keyed::Scan;

@@ -104,10 +104,10 @@ impl Session {
         match response.error {
             ErrorCode::None if !self.is_wrong => {}
             ErrorCode::InvalidFetchSessionEpoch if self.is_wrong => {
-                return *self = Session::default()
+                return *self = Session::default();
             }
             ErrorCode::FetchSessionIdNotFound if self.may_be_gone => {
-                return *self = Session::default()
+                return *self = Session::default();
             }
             error => return scene.unexpected(&format!("{self:?}"), error),
         }

@@ -5,7 +5,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{create, is_created, Next, Scene, KEYED};
+use super::scene::{KEYED, Next, Scene, create, is_created};
 use crate::choices::Choices;
 use crate::legacy::check::answers::{Api, Why};
 use crate::legacy::check::keyed::{Entry, TOMBSTONES_US};
