@@ -18,8 +18,8 @@ impl Choices {
     /// Returns the stream for this key: the seed, the actor, the use count, and the hash of the site's name.
     pub(crate) fn of_key(words: [u64; 4]) -> Choices {
         let mut key = [0; 32];
-        for (bytes, word) in key.chunks_exact_mut(8).zip(words) {
-            bytes.copy_from_slice(&word.to_le_bytes());
+        for (bytes, word) in key.as_chunks_mut().0.iter_mut().zip(words) {
+            *bytes = word.to_le_bytes();
         }
 
         Choices {

@@ -206,10 +206,8 @@ impl Guarded for DeleteTopicsRequest {
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         let may_delete_all = rights.has_on_cluster(Delete);
         Verdict::each(&mut self.topics, |it| {
-            if !may_delete_all {
-                if let Some(refusal) = refuse_deletion(rights, it) {
-                    return Some(refusal);
-                }
+            if !may_delete_all && let Some(refusal) = refuse_deletion(rights, it) {
+                return Some(refusal);
             }
             refuse_emptying_registry(rights, it)
         })

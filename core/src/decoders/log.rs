@@ -66,7 +66,7 @@ pub fn rows(input: &[u8]) {
     };
     let owner = Owner::of(Uuid([1; 16]), partition);
     if complete {
-        for row in bytes.chunks_exact_mut(ENTRY_LEN) {
+        for row in bytes.as_chunks_mut::<ENTRY_LEN>().0 {
             row[0] = [ABORT_ENTRY_VERSION, ENTRY_VERSION][usize::from(row[0] % 2)];
             let crc = owner.crc(&row[..ENTRY_LEN - 4]);
             row[ENTRY_LEN - 4..].copy_from_slice(&crc.to_be_bytes());

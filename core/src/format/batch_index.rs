@@ -126,11 +126,11 @@ pub(crate) fn decode_aborted(entry: &[u8]) -> Option<AbortedRange> {
 
 /// Decodes consecutive index entries. An entry that is damaged or belongs to another owner is `None`.
 pub fn decode_entries(owner: Owner, bytes: &[u8]) -> Vec<Option<BatchEntry>> {
-    let decode = |chunk: &[u8]| {
+    let decode = |chunk: &[u8; ENTRY_LEN]| {
         let (fields, crc) = chunk.split_at(ENTRY_LEN - 4);
         BatchEntry::decode(chunk).filter(|_| crc == owner.crc(fields).to_be_bytes())
     };
-    bytes.chunks_exact(ENTRY_LEN).map(decode).collect()
+    bytes.as_chunks().0.iter().map(decode).collect()
 }
 
 #[cfg(test)]

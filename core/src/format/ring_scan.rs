@@ -196,10 +196,11 @@ type Blocks = BTreeMap<u64, Vec<(BlockHeader, u64)>>;
 fn scan(file: &Pieces, ring: u64, capacity: u64) -> Blocks {
     let mut blocks = Blocks::new();
     for page in FIRST_PAGE..capacity {
-        if let Some(header) = BlockHeader::decode(&file.page(page)) {
-            if header.ring == ring && page + header.pages() <= capacity {
-                blocks.entry(header.seq).or_default().push((header, page));
-            }
+        if let Some(header) = BlockHeader::decode(&file.page(page))
+            && header.ring == ring
+            && page + header.pages() <= capacity
+        {
+            blocks.entry(header.seq).or_default().push((header, page));
         }
     }
     blocks

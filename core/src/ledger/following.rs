@@ -73,13 +73,12 @@ impl<L: Ledger> Following<L> {
             self.loading
                 .read_done(replica, &read, result, turn.now.mono)?;
         }
-        if self.is_behind(replica) {
-            if let Progress::Read(read) =
+        if self.is_behind(replica)
+            && let Progress::Read(read) =
                 self.loading.read_to(replica, replica.log().stable_end())?
-            {
-                let op = turn.disk_for(OpOwner::Following, read.request());
-                self.read = Some((op, read));
-            }
+        {
+            let op = turn.disk_for(OpOwner::Following, read.request());
+            self.read = Some((op, read));
         }
         let committed = from.max(replica.log().committed());
         assert!(

@@ -241,7 +241,7 @@ impl Log {
                 let at = entries.binary_search_by_key(&entry.base, |it| it.base);
                 at.is_ok_and(|at| entries[at] == *entry)
             };
-            let stored = read.iter().zip(bytes.chunks_exact(ENTRY_LEN));
+            let stored = read.iter().zip(bytes.as_chunks::<ENTRY_LEN>().0);
             aborted.extend(stored.filter_map(|(entry, bytes)| {
                 decode_aborted(bytes).filter(|_| entry.as_ref().is_some_and(is_kept))
             }));

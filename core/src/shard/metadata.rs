@@ -80,7 +80,7 @@ impl MetadataShard {
         let fault = match preview.step(turn, replica, read) {
             Ok(None) => return,
             Ok(Some(image)) => fault_of(image).map(|it| format!("{METADATA_DIR}: {it}")),
-            Err(reason) => Some(reason).filter(|_| !awaits_repair(turn, storage)),
+            Err(reason) => (!awaits_repair(turn, storage)).then_some(reason),
         };
         self.preview = None;
         match fault {

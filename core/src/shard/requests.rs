@@ -312,10 +312,11 @@ impl Shard {
     }
 
     fn run(&mut self, now: Now, what: Blocked, out: &mut Effects) {
-        if let Blocked::Batch(batch) = &what {
-            if is_transactional(&batch.records) && !self.may_append(now, batch, out) {
-                return self.refuse_unverified(now, batch, ErrorCode::CoordinatorNotAvailable, out);
-            }
+        if let Blocked::Batch(batch) = &what
+            && is_transactional(&batch.records)
+            && !self.may_append(now, batch, out)
+        {
+            return self.refuse_unverified(now, batch, ErrorCode::CoordinatorNotAvailable, out);
         }
         let turn = turn!(self, now, out);
         match what {

@@ -51,7 +51,7 @@ impl Acquisition<'_> {
             return (self.dead_letters(read), None);
         }
         let (mut delivery, mut aborted) = (Delivery::default(), AbortFilter::new(read));
-        let mut from = Some(self.plan.offsets.start).filter(|_| read.bytes() > 0);
+        let mut from = (read.bytes() > 0).then_some(self.plan.offsets.start);
         for (header, pieces) in batches_in(&read.records) {
             let Some(start) = from else {
                 break;

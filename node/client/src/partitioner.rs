@@ -8,12 +8,11 @@ pub fn hash_of(key: &[u8]) -> u32 {
 fn murmur2(data: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     let mut hash: u32 = 0x9747_b28c ^ data.len() as u32;
-    let mut chunks = data.chunks_exact(4);
-    for chunk in &mut chunks {
-        let word = u32::from_le_bytes([chunk[0], chunk[1], chunk[2], chunk[3]]).wrapping_mul(M);
+    let (chunks, rest) = data.as_chunks();
+    for chunk in chunks {
+        let word = u32::from_le_bytes(*chunk).wrapping_mul(M);
         hash = hash.wrapping_mul(M) ^ (word ^ (word >> 24)).wrapping_mul(M);
     }
-    let rest = chunks.remainder();
     for (index, byte) in rest.iter().enumerate() {
         hash ^= u32::from(*byte) << (8 * index);
     }

@@ -190,7 +190,7 @@ impl Run {
     /// Passes on the events of storage and of the ledger, as a shard does after every input, and judges them.
     fn deliver(&mut self) -> Result<(), Broken> {
         if let Some(halt) = self.process.lanes.out.halt.take() {
-            same("halt", Some(halt).filter(|_| !self.process.may_halt), None)?;
+            same("halt", (!self.process.may_halt).then_some(halt), None)?;
             self.crash(false);
         }
         if self.process.storage.is_ready() && !self.process.open {

@@ -32,10 +32,11 @@ fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
     for (_, id, part) in parts {
         let follows = turn.image.partition(*id).is_some_and(|it| it.leader != me);
         // Only a leader can tell where a client's log diverges.
-        if let PartitionRequest::Fetch(fetch) = part {
-            if follows && fetch.last_fetched_epoch < 0 {
-                fetch.follower = Some(me);
-            }
+        if let PartitionRequest::Fetch(fetch) = part
+            && follows
+            && fetch.last_fetched_epoch < 0
+        {
+            fetch.follower = Some(me);
         }
     }
 }
@@ -145,7 +146,7 @@ impl Gateway {
             last,
             gone: false,
         };
-        let deadline = Some(turn.after_ms(wait)).filter(|_| !last);
+        let deadline = (!last).then_some(turn.after_ms(wait));
         let token = self.open_request(InFlight {
             deadline,
             awaits: Awaited::Fetch(Box::new(fetch)),

@@ -53,10 +53,10 @@ impl Gateway {
                 return self.finish(turn, in_flight, Response::Fetch(response));
             }
         }
-        if let Request::ShareFetch(fetch) = &mut request {
-            if let Err((error, why)) = self.enter_share_session(turn, &mut in_flight, fetch) {
-                return self.finish(turn, in_flight, request.refusal(error, why));
-            }
+        if let Request::ShareFetch(fetch) = &mut request
+            && let Err((error, why)) = self.enter_share_session(turn, &mut in_flight, fetch)
+        {
+            return self.finish(turn, in_flight, request.refusal(error, why));
         }
         if planted!(turn, FetchCheckedWithoutSession) && is_idle_session {
             let (request, _) = check(request, &mut Rights::new(turn, &Identity::BROKER));

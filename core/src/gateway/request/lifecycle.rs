@@ -199,11 +199,11 @@ impl Gateway {
             connection.open.remove(&token);
         }
         self.pools.fetches.give(in_flight.reserved());
-        if let Awaited::Fetch(fetch) = &in_flight.awaits {
-            if !planted!(turn, FinishedFetchStaysRegistered) {
-                for shard in fetch.shards.all().iter().map(|it| ShardId(it.shard)) {
-                    turn.send_to_shard(shard, ShardMessage::Cancel { token });
-                }
+        if let Awaited::Fetch(fetch) = &in_flight.awaits
+            && !planted!(turn, FinishedFetchStaysRegistered)
+        {
+            for shard in fetch.shards.all().iter().map(|it| ShardId(it.shard)) {
+                turn.send_to_shard(shard, ShardMessage::Cancel { token });
             }
         }
         Some(in_flight)
@@ -268,10 +268,10 @@ impl Gateway {
     /// Sends an admin request to the controller.
     fn change_metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
         // A controller below this feature level may not know the security APIs. Any other checks the level itself.
-        if turn.image.level() < SECURITY_SINCE {
-            if let Some(response) = security::unavailable(turn.image, &request) {
-                return self.finish(turn, in_flight, response);
-            }
+        if turn.image.level() < SECURITY_SINCE
+            && let Some(response) = security::unavailable(turn.image, &request)
+        {
+            return self.finish(turn, in_flight, response);
         }
         let why = "the request timed out; it may still take effect";
         let on_timeout = Box::new(request.refusal(ErrorCode::RequestTimedOut, why));
@@ -358,11 +358,12 @@ impl Gateway {
 
     /// Stores the unused block of producer ids in a response, unless the shard still has ids (`RPCProducerIdManager`).
     fn keep_producer_ids(&mut self, turn: &Turn, response: &Response) {
-        if let Response::InitProducerId(block) = response {
-            if self.producer_ids.is_empty() && block.error == ErrorCode::None {
-                let end = block.producer_id + turn.config.limits.producer_id_block;
-                self.producer_ids = block.producer_id..end;
-            }
+        if let Response::InitProducerId(block) = response
+            && self.producer_ids.is_empty()
+            && block.error == ErrorCode::None
+        {
+            let end = block.producer_id + turn.config.limits.producer_id_block;
+            self.producer_ids = block.producer_id..end;
         }
     }
 

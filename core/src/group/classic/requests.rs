@@ -219,10 +219,10 @@ impl ClassicGroup {
         self.refresh(step, id);
         if self.phase == Phase::Stable {
             step.respond(self.assignment_for(id));
-        } else if let Some(member) = self.members.get_mut(id) {
-            if let Some(earlier) = member.syncing.replace(step.context.ticket) {
-                step.reply(earlier, sync_error(ErrorCode::RebalanceInProgress));
-            }
+        } else if let Some(member) = self.members.get_mut(id)
+            && let Some(earlier) = member.syncing.replace(step.context.ticket)
+        {
+            step.reply(earlier, sync_error(ErrorCode::RebalanceInProgress));
         }
         Ok(())
     }

@@ -242,10 +242,11 @@ impl OrphanScan {
             let aside = is_aside(&name);
             self.aside_files += u64::from(aside);
             self.aside_bytes += size * u64::from(aside);
-            if let Some(segment) = SegmentName::of_file(&name) {
-                if !log.has_segment(segment) && !self.leaving.contains(&segment) {
-                    self.add_file(segment, name.clone(), size);
-                }
+            if let Some(segment) = SegmentName::of_file(&name)
+                && !log.has_segment(segment)
+                && !self.leaving.contains(&segment)
+            {
+                self.add_file(segment, name.clone(), size);
             }
             self.names.insert(name);
         }

@@ -316,13 +316,11 @@ impl Log {
         self.segments.retain(|segment| segment.base < first);
         if let (Some(last), Some(before)) =
             (self.segments.last_mut(), self.writer.before_job.take())
+            && last.end > first
+            && last.base == before.base
+            && !planted!(self.knobs, FailedWriteBehindKeepsGrowth)
         {
-            if last.end > first
-                && last.base == before.base
-                && !planted!(self.knobs, FailedWriteBehindKeepsGrowth)
-            {
-                *last = before;
-            }
+            *last = before;
         }
     }
 

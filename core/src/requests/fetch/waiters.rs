@@ -154,10 +154,10 @@ impl FetchWaiters {
 
     /// Makes a fetch, if it still waits, wait for one more partition, all of whose batches were visible until now.
     pub fn watch(&mut self, fetch: Caller, id: PartitionId) {
-        if let Some(waiter) = self.of_fetch.get_mut(&fetch) {
-            if self.of_partition.get_or_default(id).fetches.insert(fetch) {
-                waiter.partitions.push(id);
-            }
+        if let Some(waiter) = self.of_fetch.get_mut(&fetch)
+            && self.of_partition.get_or_default(id).fetches.insert(fetch)
+        {
+            waiter.partitions.push(id);
         }
     }
 

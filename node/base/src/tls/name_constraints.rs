@@ -70,10 +70,10 @@ fn allows(constraints: &NameConstraints, name: &GeneralName) -> bool {
 pub fn allow_subjects(own: &X509Certificate, intermediates: &[X509Certificate]) -> bool {
     let mut names = Vec::from_iter(addresses_in_subject(own).chain(host_in_subject(own)));
     for issuer in intermediates {
-        if let Ok(Some(constraints)) = issuer.name_constraints() {
-            if !names.iter().all(|it| allows(constraints.value, it)) {
-                return false;
-            }
+        if let Ok(Some(constraints)) = issuer.name_constraints()
+            && !names.iter().all(|it| allows(constraints.value, it))
+        {
+            return false;
         }
         names.extend(addresses_in_subject(issuer));
     }

@@ -176,10 +176,10 @@ impl History {
         let change = self
             .assignments
             .note_response(names, timeline, call, response);
-        if let Some((moment, at)) = Moment::completed_by(change, &call.origin, timeline) {
-            if self.counted.insert(moment, at) != Some(at) {
-                *self.tries.entry(moment).or_default() += 1;
-            }
+        if let Some((moment, at)) = Moment::completed_by(change, &call.origin, timeline)
+            && self.counted.insert(moment, at) != Some(at)
+        {
+            *self.tries.entry(moment).or_default() += 1;
         }
     }
 

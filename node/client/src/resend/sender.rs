@@ -118,10 +118,10 @@ impl Sender {
         }
         let mut all = Vec::new();
         for (partition, mut jobs) in by_partition {
-            if !self.errors.contains_key(&partition) {
-                if let Err(error) = self.send_to(transport, &partition, &mut jobs).await {
-                    self.errors.insert(partition.clone(), error.to_string());
-                }
+            if !self.errors.contains_key(&partition)
+                && let Err(error) = self.send_to(transport, &partition, &mut jobs).await
+            {
+                self.errors.insert(partition.clone(), error.to_string());
             }
             let waits = || Fate::Waits(self.errors[&partition].clone());
             all.extend(

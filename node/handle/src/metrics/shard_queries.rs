@@ -82,7 +82,7 @@ impl PendingQueries {
             }
         }
         (self.token, self.in_flight) = (self.token + 1, requests.len());
-        self.high_watermarks = Some(sender).filter(|_| !requests.is_empty());
+        self.high_watermarks = (!requests.is_empty()).then_some(sender);
         let from = Address {
             node: shard.config().node,
             incarnation: 0,

@@ -280,10 +280,10 @@ async fn add_ids(parsed: &mut Parsed, encoders: &mut [RecordEncoder]) -> Result<
 /// Registers the new schemas of the entries that are still valid, and puts the ids before their keys and values.
 pub async fn register_schemas(entries: &mut [Entry], mut encoders: Vec<RecordEncoder>) {
     for entry in entries {
-        if let Ok(parsed) = entry {
-            if let Err(error) = add_ids(parsed, &mut encoders).await {
-                *entry = Err(error);
-            }
+        if let Ok(parsed) = entry
+            && let Err(error) = add_ids(parsed, &mut encoders).await
+        {
+            *entry = Err(error);
         }
     }
 }

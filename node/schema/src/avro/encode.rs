@@ -242,7 +242,7 @@ impl Encoder<'_> {
         for &(index, id) in &bare {
             match self.branch(index, id, json) {
                 Ok(()) => return Ok(()),
-                Err(why) => error = Some(why).filter(|_| bare.len() == 1),
+                Err(why) => error = (bare.len() == 1).then_some(why),
             }
         }
         if let Some((index, inner)) = named() {

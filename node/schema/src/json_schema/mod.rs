@@ -70,7 +70,7 @@ impl Schema {
     pub fn parse(source: &Source) -> Result<Schema, String> {
         let documents = Documents::parse(source)?;
         let (adapted, is_whole) = documents.adapted(is_supported);
-        let validator = Some(compile(adapted)?).filter(|_| is_whole);
+        let validator = is_whole.then_some(compile(adapted)?);
         Ok(Schema {
             documents,
             validator,

@@ -128,10 +128,9 @@ async fn dial_control(
         .voters
         .iter()
         .find(|it| it.0 == link.id.node && it.1 != advertised)
+        && let Ok(stream) = dial_at(peers, link, of_voters, named).await
     {
-        if let Ok(stream) = dial_at(peers, link, of_voters, named).await {
-            return Ok(stream);
-        }
+        return Ok(stream);
     }
     dial_at(peers, link, of_peer, &advertised).await
 }

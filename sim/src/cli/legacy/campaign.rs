@@ -147,7 +147,7 @@ fn parting(now: &str, before: &str) -> Option<String> {
         return None;
     }
     let first = (3..now.len().max(before.len())).find(|at| now.get(*at) != before.get(*at));
-    let from = first.map_or(now.len().max(3), |at| at) as u64 - 3;
+    let from = first.unwrap_or(now.len().max(3)) as u64 - 3;
     let span = match first {
         Some(_) => format!(
             "between events {} and {}",

@@ -47,7 +47,7 @@ impl Mover {
             target.truncate(count)
         }
         let cancels = std::mem::take(&mut self.cancels_next) || cx.draw.chance(1, 8);
-        self.target = Some(target).filter(|_| !cancels);
+        self.target = (!cancels).then_some(target);
         *self.open.entry(self.id).or_default() += 1;
         let route = Route {
             id: self.id,

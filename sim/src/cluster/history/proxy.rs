@@ -152,10 +152,9 @@ impl Proxy {
                 until_us,
                 ..
             } = awaited
+                && (now_us >= until_us || !self.leaders.values().any(|it| *it == (id, leader)))
             {
-                if now_us >= until_us || !self.leaders.values().any(|it| *it == (id, leader)) {
-                    self.end_call(now_us, number, Err(ErrorCode::RequestTimedOut));
-                }
+                self.end_call(now_us, number, Err(ErrorCode::RequestTimedOut));
             }
         }
         self.producer.poll(instant(now_us))

@@ -121,10 +121,10 @@ impl World {
 
     /// Stops the next node of a rolling restart, once all nodes are serving.
     pub fn roll(&mut self) {
-        if self.nodes.iter().all(|it| it.serves()) {
-            if let Some(next) = self.rolling.pop() {
-                self.request_stop(next, self.now_us, true);
-            }
+        if self.nodes.iter().all(|it| it.serves())
+            && let Some(next) = self.rolling.pop()
+        {
+            self.request_stop(next, self.now_us, true);
         }
     }
 

@@ -281,12 +281,10 @@ impl World {
             node.is_restored && !is_removed,
             &node.backup,
             &datagram.message,
-        ) {
-            if status.receiver.starts <= *starts && status.receiver.directory == node.directory()
-                || status.receiver.incarnation == 0
-            {
-                return Ok(());
-            }
+        ) && (status.receiver.starts <= *starts && status.receiver.directory == node.directory()
+            || status.receiver.incarnation == 0)
+        {
+            return Ok(());
         }
         let quorum = node.shards.first().map(|it| it.config().quorum());
         if let Some(shard) = quorum.and_then(|it| datagram.receiver(it)) {

@@ -236,10 +236,8 @@ impl Monitor {
                 // Or it is seen for the first time since the broker started.
                 None => (_, new) = (looked.push(now), true),
             }
-            if new {
-                if let Some(text) = self.misconfigured(replica) {
-                    return Some(("config", text));
-                }
+            if new && let Some(text) = self.misconfigured(replica) {
+                return Some(("config", text));
             }
             let marks = self.marks.entry(replica.log().id()).or_insert_with(|| {
                 let flush_us = u64::try_from(replica.log().config().flush_ms);

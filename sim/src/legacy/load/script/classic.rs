@@ -131,7 +131,7 @@ impl Member {
             }
             Response::Heartbeat(told) => {
                 if told.error == ErrorCode::None {
-                    me.alive_us = Some(scene.at.sent_us).filter(|_| !me.misbehaves);
+                    me.alive_us = (!me.misbehaves).then_some(scene.at.sent_us);
                 }
                 // Who is told to join again has its partitions until it does.
                 if told.error == ErrorCode::RebalanceInProgress {

@@ -137,7 +137,7 @@ impl Member {
             "member-revokes"
         });
         // Who is to give something up may be put out for being slow at it.
-        me.alive_us = Some(scene.at.sent_us).filter(|_| me.revoking.is_empty());
+        me.alive_us = me.revoking.is_empty().then_some(scene.at.sent_us);
         ErrorCode::None
     }
 }
