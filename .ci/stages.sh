@@ -137,7 +137,6 @@ stage workflow all_but_pages "actionlint" 'held 1 workflow 600 .ci/workflow/run'
 
 stage fuzz all_but_pages "every decoder, and the planted bugs" fuzz
 fuzz() {
-  cargo +nightly --version > /dev/null 2>&1 || rustup toolchain install nightly --profile minimal
   logged fuzz timeout 5400 .ci/fuzz/run --fixed 100000 -j 2
   [ "$(grep -c ': found after' "$scratch/fuzz")" = 2 ] || { echo "   a planted bug was not found"; exit 1; }
   counted 15 "$(grep -c '| held$' "$scratch/fuzz")" "runs of decoders"
