@@ -1,12 +1,12 @@
 # One broker: `docker build -t seedlog .`, then `docker run -p 9092:9092 seedlog`. compose.yaml runs three.
-FROM rust:1-slim-bookworm AS build
+FROM rust:1.100-slim-trixie AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends python3
 WORKDIR /src
 COPY . .
 RUN python3 node/package/licences.py "$(rustc --print host-tuple)" > THIRD-PARTY-LICENSES
 RUN CARGO_PROFILE_DIST_DEBUG=false cargo build --profile dist --locked -p seedlog-node
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 # The slim image has no root certificates, which --oauth-jwks-url and commands over TLS need.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY LICENSE /licenses/

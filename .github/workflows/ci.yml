@@ -16,26 +16,28 @@ jobs:
     # The stages install Debian's packages as root.
     container:
       # A newer clippy may have new warnings.
-      image: rust:1.95-bookworm
+      image: rust:1.100-trixie
       options: --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - name: Install what the stages do not
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
-          apt-get update -qq
-          apt-get install -y -qq python3-venv python3-dev
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-python@v6
+      - uses: actions/setup-node@v6
         with:
-          go-version: stable
+          node-version: 26
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
           cache: false
       - run: .ci/run
 
   dependencies:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: cargo install --locked cargo-deny --version '^0.19'
       - run: cargo deny --locked --workspace check advisories licenses sources bans
 
@@ -44,11 +46,13 @@ jobs:
     needs: [checks, dependencies]
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+      - run: rustup update stable
       - run: node/package/build
       - name: Check that the tag names this version
         run: test -f "target/packages/seedlog-${GITHUB_REF_NAME#v}-linux-x86_64.tar.gz"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages
           path: target/packages
@@ -63,11 +67,11 @@ jobs:
           - { runner: ubuntu-24.04-arm, arch: arm64 }
     runs-on: ${{ matrix.runner }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: |
           docker build --tag "seedlog:${GITHUB_REF_NAME#v}" .
           docker save "seedlog:${GITHUB_REF_NAME#v}" | gzip > image.tar.gz
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: image-${{ matrix.arch }}
           path: image.tar.gz
