@@ -67,7 +67,7 @@ def set_address(name: str, address: str) -> None:
 
 def inside(
     name: str, command: Sequence[str], user: str = IMAGE["USER"], env: Mapping[str, str] | None = None, **streams: Any
-) -> "subprocess.Popen[Any]":
+) -> subprocess.Popen[Any]:
     """Starts a command in a container. Its output goes to the container's log, unless `streams` say otherwise."""
     enter = ["nsenter", f"--net=/run/netns/{name}", "chroot", f"--userspec={user}", f"{ROOT}/{name}"]
     with open(f"{ROOT}/{name}.log", "a") as log:

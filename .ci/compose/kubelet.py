@@ -30,7 +30,7 @@ def expanded(text: str, variables: dict[str, str]) -> str:
 class Pod:
     """One ordinal of the StatefulSet. Its claim outlives its processes."""
 
-    process: "subprocess.Popen[Any]"
+    process: subprocess.Popen[Any]
 
     def __init__(self, ordinal: int) -> None:
         self.ordinal, self.name = ordinal, f"{SET['metadata']['name']}-{ordinal}"

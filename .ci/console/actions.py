@@ -71,7 +71,7 @@ ACTIONS = [
 
 
 class Admin(NamedTuple):
-    process: "subprocess.Popen[str]"
+    process: subprocess.Popen[str]
 
     def facts(self) -> set[str]:
         def ask() -> str | None:

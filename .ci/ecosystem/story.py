@@ -6,7 +6,6 @@ import signal
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TypeVar
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, TopicPartition
 from harness import ROOT
@@ -17,8 +16,6 @@ from harness.jvm import java, properties
 from harness.process import Process, wait_until
 from harness.recipes import recipe
 from harness.wire import Connection
-
-T = TypeVar("T")
 
 TOOLS = ROOT / "target/ecosystem"
 JARS = TOOLS / "jars"
@@ -81,7 +78,7 @@ class Story:
         self.wait(leads, lambda: any(it.leader == node for it in self.brokers[node].partitions(topic)))
         self.brokers.pop(node).stop(signal.SIGKILL)
 
-    def wait(self, what: str, condition: Callable[[], T | None]) -> T:
+    def wait[T](self, what: str, condition: Callable[[], T | None]) -> T:
         """The condition's first true value. Fails at once if a tool or a broker ends meanwhile."""
 
         def look() -> T | None:

@@ -27,7 +27,7 @@ class Broker(Process):
         self.folder, self.data, self.out = folder, folder / "data", folder / "out"
         self.addr, self.port = addr, int(addr.split(":")[1])
 
-    def __enter__(self) -> "Broker":
+    def __enter__(self) -> Broker:
         self.start()
         self.wait_until_ready()
         return self

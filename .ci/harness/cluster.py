@@ -61,7 +61,7 @@ class Cluster:
         self.brokers: dict[int, Broker] = {}
         self.addresses = ",".join(self.add(node, host).addr for node, host in hosts.items())
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> Cluster:
         try:
             self.start()
         except BaseException as failure:

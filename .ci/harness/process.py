@@ -9,11 +9,10 @@ import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import broker
 
-T = TypeVar("T")
 LIMIT_SECONDS = 180
 # A server may not have bound its port yet when the next one is chosen.
 TAKEN: set[int] = set()
@@ -21,7 +20,7 @@ TAKEN: set[int] = set()
 bound: Callable[[Sequence[str]], list[str]] = broker.bound
 
 
-def wait_until(what: str, condition: Callable[[], T | None], limit: float = 60) -> T:
+def wait_until[T](what: str, condition: Callable[[], T | None], limit: float = 60) -> T:
     """Returns the condition's first true value."""
     return cast(T, broker.wait_until(what, condition, limit))
 
@@ -97,7 +96,7 @@ class Process:
     and `options` before any start.
     """
 
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
 
     def __init__(self, argv: Sequence[str], log: Path, **popen: Any) -> None:
         self.binary, *self.options = argv
@@ -105,7 +104,7 @@ class Process:
         self.log, self.out, self.popen = log, log, popen
         self.is_started = False
 
-    def __enter__(self) -> "Process":
+    def __enter__(self) -> Process:
         self.start()
         return self
 

@@ -49,7 +49,7 @@ class Tail:
 class Member:
     """A consumer instance. It waits for a broker that is paused or cut off, and replaces one that has died."""
 
-    def __init__(self, group: "Group", address: str, commits_automatically: bool) -> None:
+    def __init__(self, group: Group, address: str, commits_automatically: bool) -> None:
         self.group, self.address, self.commits_automatically = group, address, commits_automatically
         self.path, self.is_subscribed = "", False
         self.records = self.instances = 0

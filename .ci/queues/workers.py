@@ -85,7 +85,7 @@ class Printed:
             self.counts[word][index, offset].append(count)
 
     @staticmethod
-    def by(workers: Iterable[Process]) -> "Printed":
+    def by(workers: Iterable[Process]) -> Printed:
         return Printed(line for it in workers for line in it.out.read_text().splitlines(keepends=True))
 
     def total(self, word: str) -> int:

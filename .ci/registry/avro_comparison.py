@@ -59,7 +59,7 @@ def is_same(ours: Any, theirs: Any) -> bool:
     if isinstance(ours, dict) and isinstance(theirs, dict):
         return ours.keys() == theirs.keys() and all(is_same(ours[it], theirs[it]) for it in ours)
     if isinstance(ours, list) and isinstance(theirs, list):
-        return len(ours) == len(theirs) and all(map(is_same, ours, theirs))
+        return len(ours) == len(theirs) and all(map(is_same, ours, theirs, strict=True))
     if ours != theirs and all(isinstance(it, float) and float(f"{it:.9g}") == it for it in (ours, theirs)):
         return struct.pack("f", ours) == struct.pack("f", theirs)
     return type(ours) is type(theirs) and bool(ours == theirs)

@@ -22,14 +22,14 @@ class Certificate(NamedTuple):
 
     subject: str
     extensions: str
-    issuer: "Certificate | None" = None
+    issuer: Certificate | None = None
     validity: tuple[str, ...] = VALID
     key: tuple[str, ...] = P256
     digest: str = "sha256"
     # Certificates with the same subject, key type and number share their key.
     key_number: int = 0
 
-    def issuers(self) -> list["Certificate"]:
+    def issuers(self) -> list[Certificate]:
         return [self.issuer, *self.issuer.issuers()] if self.issuer else []
 
 

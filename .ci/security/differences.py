@@ -12,7 +12,7 @@ class Known(NamedTuple):
     line: str
 
     def covers(self, request: str, user: str, line: str) -> bool:
-        return all(map(re.fullmatch, (self.request, self.user, self.line), (request, user, line)))
+        return all(map(re.fullmatch, (self.request, self.user, self.line), (request, user, line), strict=True))
 
 
 KNOWN = [

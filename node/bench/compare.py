@@ -1,6 +1,6 @@
 """Runs Seedlog and Apache Kafka in turn under the same librdkafka client, and prints a table.
 
-Needs a C compiler and librdkafka's headers. Kafka needs Java 17, and Maven unless --kafka names its jars.
+Needs a C compiler and librdkafka's headers. Kafka needs Java 25, and Maven unless --kafka names its jars.
 Both brokers keep their data in a temporary directory under target/, so they use the disk of this checkout.
 """
 

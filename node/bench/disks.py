@@ -80,7 +80,7 @@ class Bench:
 
 
 @contextlib.contextmanager
-def running(command: list[str]) -> Iterator["subprocess.Popen[str]"]:
+def running(command: list[str]) -> Iterator[subprocess.Popen[str]]:
     """Runs a client in the background. The block's end waits for its success."""
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:

@@ -40,7 +40,7 @@ REQUESTS = {"kafka": kafka_request, "http": http_request}
 
 
 def build_replay(folder: Path) -> str:
-    subprocess.run(["cc", "-O2", HERE / "replay.c", "-o", folder / "replay"], check=True)
+    subprocess.run(["cc", "-std=gnu23", "-O2", HERE / "replay.c", "-o", folder / "replay"], check=True)
     return str(folder / "replay")
 
 

@@ -100,7 +100,7 @@ def find_kafka(directory: Path | None) -> Path:
 
 def build_client(directory: Path) -> Path:
     client = directory / "compare-client"
-    run("cc", "-O2", "-pthread", HERE / "compare.c", "-o", client, "-lrdkafka")
+    run("cc", "-std=gnu23", "-O2", "-pthread", HERE / "compare.c", "-o", client, "-lrdkafka")
     return client
 
 

@@ -3,11 +3,9 @@
 import statistics
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import TypeVar
 
 # Each run's value, by row and column.
 Table = dict[tuple[str, ...], dict[str, list[float]]]
-Item = TypeVar("Item")
 
 
 def figure(value: float) -> str:
@@ -18,7 +16,7 @@ def new_table() -> Table:
     return defaultdict(lambda: defaultdict(list))
 
 
-def rotated(items: Sequence[Item], number: int) -> list[Item]:
+def rotated[Item](items: Sequence[Item], number: int) -> list[Item]:
     """Changes the order for each run, so that a host that speeds up or slows down favours no item."""
     first = number % len(items)
     return [*items[first:], *items[:first]]
