@@ -130,6 +130,8 @@ fn snappy_stream(records: &[u8], block_bytes: usize) -> io::Result<Vec<u8>> {
 fn lz4_frame(records: &[u8], blocks: BlockSize) -> io::Result<Vec<u8>> {
     let mut packer = FrameEncoder::with_frame_info(FrameInfo::new().block_size(blocks), Vec::new());
     packer.write_all(records)?;
+    // Otherwise a short frame declares its content size, in 8 bytes that Kafka's frames lack.
+    packer.flush()?;
     Ok(packer.finish()?)
 }
 
@@ -190,5 +192,16 @@ impl Read for Xerial<'_> {
             self.block = Cursor::new(snappy_block(block, self.limit)?);
             self.rest = rest;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_lz4_frame_has_the_header_that_kafka_writes() {
+        let frame = compress(3, &Compression::DEFAULT, b"records").expect("a frame");
+        assert_eq!(frame[..7], [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82]);
     }
 }

@@ -221,8 +221,10 @@ mod tests {
     fn blocks_that_hold_nothing_are_the_end_or_refused() {
         let info = FrameInfo::new().block_mode(BlockMode::Independent);
         let info = info.block_size(BlockSize::Max64KB);
-        let frame = packed(b"records", &info);
+        // The header of a frame with only one block would also declare the content size.
+        let frame = packed(&[7; 100_000], &info);
         let (head, blocks) = frame.split_at(7);
+        assert!(unpacked(&frame).is_ok());
         let packed = [1, 0, 0, 0, 0];
         let plain = [0, 0, 0, 0x80];
         assert!(unpacked(&[head, &packed, blocks].concat()).is_err());
