@@ -15,22 +15,12 @@ const OTHER_DEFAULTS: [(&str, &str, &str); 2] = [
     ("error_message", "\"\"", "None"),
 ];
 
-/// The fields of Kafka 4.3 that the other codec, which is generated from 4.1, lacks. Each has its first version.
-const NEWER_FIELDS: [(&str, i16); 6] = [
-    ("acquisition_lock_timeout_ms", 2),
-    ("is_cordoned", 5),
-    ("is_renew_ack", 2),
-    ("lag", 1),
-    ("share_acquire_mode", 2),
-    ("transaction_version", 2),
-];
-
 /// Whether the other codec can have this field.
 fn is_theirs(field: &Field) -> bool {
     match field.source {
         Source::Version => false,
         Source::Tag(tag) => tag < OWN_TAG,
-        Source::InLine => !NEWER_FIELDS.contains(&(field.name, field.versions.0)),
+        Source::InLine => true,
     }
 }
 
@@ -145,6 +135,10 @@ impl Comparison {
         let theirs = match theirs.field(field.name) {
             // One struct of ours stands for several of Kafka's, of which some never name a topic by id.
             Err(_) if !is_in && field.name == "topic_id" => return Ok(0),
+            // Kafka 4.4 has renamed this field of TxnOffsetCommit.
+            Err(_) if field.name == "generation_id" => {
+                theirs.field("generation_id_or_member_epoch")?
+            }
             found => found?,
         };
         if field.path.is_empty() {

@@ -32,34 +32,6 @@ fn server() -> server::Connection {
     server::Connection::new("h".into(), 9, Limits::DEFAULT)
 }
 
-/// The messages and versions that the crate, which is generated from Kafka 4.1, cannot read. Each has an older version
-/// with the same fields, if one exists. `newer.rs` tests the others with literal bytes.
-const NEWER: [(&str, i16, Option<i16>); 14] = [
-    ("ListOffsetsRequest", 11, Some(10)),
-    ("ListOffsetsResponse", 11, Some(10)),
-    ("DescribeLogDirsRequest", 5, Some(4)),
-    ("DescribeLogDirsResponse", 5, None),
-    ("OffsetCommitRequest", 10, None),
-    ("OffsetFetchRequest", 10, None),
-    ("WriteTxnMarkersRequest", 2, None),
-    ("WriteTxnMarkersResponse", 2, Some(1)),
-    ("ShareFetchRequest", 2, None),
-    ("ShareFetchResponse", 2, Some(1)),
-    ("ShareAcknowledgeRequest", 2, None),
-    ("ShareAcknowledgeResponse", 2, None),
-    ("DescribeShareGroupOffsetsRequest", 1, Some(0)),
-    ("DescribeShareGroupOffsetsResponse", 1, None),
-];
-
-/// Returns the version in which the crate can read this version of the message `M`.
-fn their_version<M>(version: i16) -> Option<i16> {
-    let name = std::any::type_name::<M>().rsplit("::").next();
-    let newer = NEWER
-        .iter()
-        .find(|it| (Some(it.0), it.1) == (name, version));
-    newer.map_or(Some(version), |it| it.2)
-}
-
 fn read_theirs<M: Decodable>(mut bytes: Bytes, version: i16) -> Result<M, String> {
     let message = M::decode(&mut bytes, version).map_err(|error| format!("unreadable: {error}"))?;
     match bytes.len() {
@@ -83,11 +55,8 @@ fn compare<Ours: Wire + Debug, Theirs: Decodable + Debug>(
 ) -> Result<usize, String> {
     let bytes = body(Ours::TYPE, version, version >= api.flexible, case);
     let ours: Ours = read_ours(bytes.clone(), version, api.form(version));
-    let Some(their_version) = their_version::<Theirs>(version) else {
-        return Ok(0);
-    };
     let both = [(bytes, false), (write(&ours), true)].map(|(bytes, written_by_us)| {
-        let theirs: Theirs = read_theirs(bytes, their_version)?;
+        let theirs: Theirs = read_theirs(bytes, version)?;
         Comparison {
             version,
             written_by_us,

@@ -1,4 +1,4 @@
-//! Tests the versions that the other codec lacks, with bytes written by hand from Kafka 4.3's schemas.
+//! Tests the newest versions of some APIs, with bytes written by hand from Kafka 4.3's schemas.
 
 use std::fmt::Debug;
 
