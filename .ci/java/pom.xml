@@ -5,8 +5,8 @@
   <version>0</version>
 
   <properties>
-    <kafka.version>4.3.0</kafka.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <kafka.version>4.4.0</kafka.version>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
 
@@ -35,11 +35,11 @@
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>

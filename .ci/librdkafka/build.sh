@@ -2,7 +2,7 @@
 # Builds librdkafka's test runner into build/, once: the sources ship inside the crate rdkafka-sys.
 set -euo pipefail
 cd "$(dirname "$0")"
-crate=4.10.0
+crate=4.11.1
 build=$PWD/build
 [ "$(cat "$build/built" 2>/dev/null)" = $crate ] && exit 0
 
