@@ -118,7 +118,7 @@ fn schema_choice(
     Ok(match (format, id, text) {
         (Format::Native(_), Some(id), _) => {
             let id = serde_json::from_str(id.get())
-                .map_err(|_| ApiError::invalid("a schema's id must be a number"));
+                .map_err(|_| ApiError::invalid("expected an integer of 32 bits as a schema's id"));
             id.map(|Integer(it)| Some(SchemaChoice::Id(it)))?
         }
         (Format::Native(schema_type), _, Some(text)) => Some(SchemaChoice::Text(

@@ -87,6 +87,8 @@ fn version_2_writes_and_reads_each_format_as_the_rest_proxy_does() {
             .fails(42203, "does not fit");
         web.get(&format!("/subjects/{format}-value/versions"))
             .fails(40401, "not found");
+        let huge_id = json!({"value_schema_id": 1_i64 << 31, "records": [{"value": native}]});
+        web.post(&path, huge_id).fails(42206, "32 bits");
         assert_eq!(web.post(&path, body(&native)).ok()["value_schema_id"], id);
         web.post(
             &path,
