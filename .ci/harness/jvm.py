@@ -20,6 +20,8 @@ def java(class_path: str, *argv: str) -> list[str]:
     """The command of a JVM that logs only warnings. Options in `argv` win."""
     # These JVMs do too little to earn back what their optimising compiler costs.
     options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
+    # Kafka's codecs load native libraries, and Java warns of that.
+    options.append("--enable-native-access=ALL-UNNAMED")
     return ["java", *options, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", class_path, *argv]
 
 

@@ -18,7 +18,7 @@ SETTINGS = {"group.initial.rebalance.delay.ms": 0, "group.consumer.heartbeat.int
 def java(*arguments, **how):
     with open(os.path.join(TARGET, "classpath")) as file:
         classpath = f"{TARGET}/classes:{file.read().strip()}"
-    argv = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m",
+    argv = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "--enable-native-access=ALL-UNNAMED",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, *arguments]
     return subprocess.run(bound(argv), stdin=subprocess.DEVNULL, timeout=300, **how)
 

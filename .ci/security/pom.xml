@@ -6,16 +6,17 @@
   <version>0</version>
   <packaging>pom</packaging>
 
+  <!-- Seedlog follows the configs of 4.3.0, and the stage compares their names. -->
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka_2.13</artifactId>
-      <version>4.3.2</version>
+      <version>4.3.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-tools</artifactId>
-      <version>4.3.2</version>
+      <version>4.3.0</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
