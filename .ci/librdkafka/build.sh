@@ -6,7 +6,7 @@ crate=4.11.1
 build=$PWD/build
 [ "$(cat "$build/built" 2>/dev/null)" = $crate ] && exit 0
 
-for package in g++ make zlib1g-dev libzstd-dev; do
+for package in g++ make zlib1g-dev libzstd-dev libssl-dev; do
   dpkg -s $package >/dev/null 2>&1 || { apt-get update -qq && apt-get install -y -qq $package >/dev/null; }
 done
 
@@ -31,7 +31,7 @@ mv "$manifest/vendor/rdkafka-sys/librdkafka" "$build/librdkafka"
 # The cases mostly wait, so optimising them would cost more than it saves.
 cd "$build/librdkafka"
 {
-  ./configure --disable-gssapi --disable-ssl --disable-curl --disable-lz4-ext --enable-zlib --enable-zstd \
+  ./configure --disable-gssapi --enable-ssl --disable-curl --disable-lz4-ext --enable-zlib --enable-zstd \
     --disable-optimization --disable-debug-symbols &&
     make libs && make -C tests test-runner
 } > "$build/log" 2>&1 || { tail -n 40 "$build/log"; exit 1; }

@@ -3,7 +3,8 @@ from pathlib import Path
 
 from harness import cluster
 
-REPLICATED = {"0103"}
+SHARE_GROUPS = {f"{number:04}" for number in range(170, 186)}
+REPLICATED = {"0103", "0135", *SHARE_GROUPS}
 
 
 class ThreeAsOne(cluster.Cluster):

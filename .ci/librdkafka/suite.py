@@ -18,7 +18,7 @@ import time
 
 from broker import Broker, bound
 from replicated import REPLICATED, Cluster
-from secured import SecuredBroker, is_secured
+from secured import SecuredBroker, SecuredCluster, is_secured
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SOURCES = os.path.join(HERE, "build", "librdkafka")
@@ -97,7 +97,8 @@ def run_case(binary, case):
         client_settings = CLIENT_SETTINGS.get(case[:4], "")
         argv, environment = command(case)
         if is_secured(case):
-            broker = SecuredBroker(binary, os.path.join(folder, "broker"), options, case)
+            broker = (SecuredCluster(binary, os.path.join(folder, "broker"), options) if case[:4] in REPLICATED
+                      else SecuredBroker(binary, os.path.join(folder, "broker"), options, case))
             client_settings += broker.client_settings
             environment |= {"KAFKA_PATH": HERE, "SEEDLOG": binary}
         elif case[:4] in REPLICATED:
