@@ -30,6 +30,8 @@ WITH_KAFKAS_DELAY = {"0089", "0102", "0113", "0118"}
 # 0059 seeks ten times within 10 s, and with its queue of one record the client sleeps for fetch.queue.backoff.ms, a
 # second, before nearly every fetch: it passes only where one sleep is skipped.
 CLIENT_SETTINGS = {"0059": "fetch.queue.backoff.ms=10\n"}
+# These have one time limit for some twenty parts, which mostly sleep.
+CLIENT_SETTINGS |= dict.fromkeys(["0170", "0173"], "test.timeout.multiplier=3\n")
 # 0115 expects produce() to return before the broker refuses the Metadata request that this very call has caused.
 LATENCY_MS = {"0115": 200}
 KAFKA_FAILS = {"0052", "0077", "0103", "0109", "0115", "0119", "0129"}
@@ -75,7 +77,7 @@ def rejects_doctored_runs():
 def command(case):
     """(arguments, environment) of the test runner."""
     number, _, form = case.partition(":")
-    environment = {"PATH": os.environ["PATH"], "TESTS": number, "TEST_KAFKA_VERSION": "4.0.0",
+    environment = {"PATH": os.environ["PATH"], "TESTS": number, "TEST_KAFKA_VERSION": "4.3.0",
                    "LD_LIBRARY_PATH": f"{SOURCES}/src:{SOURCES}/src-cpp"}
     if number in LATENCY_MS:
         environment["TEST_SOCKEM"] = f"delay={LATENCY_MS[number]}"
