@@ -1,11 +1,10 @@
 """The brokers for the cases about logins and ACLs."""
 from pathlib import Path
 
-from replicated import ThreeAsOne
-
 from harness.broker import Broker
 from harness.cluster import LOOPBACK
 from harness.process import free_port, output
+from replicated import ThreeAsOne
 
 PASSWORD = "a-password-of-this-stage"
 LOGIN = f"security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password={PASSWORD}\n"
