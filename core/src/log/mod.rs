@@ -37,6 +37,7 @@ pub use crate::legacy::log::*;
 pub use append::Appended;
 pub use compaction::CompactionDue;
 pub use persist::Position;
+pub(crate) use producer::comes_before;
 pub use producer::{OpenTransaction, PRODUCER_WINDOW, Producer, Producers, Refused, SequenceCheck};
 pub use read::{ColdRead, Prefix, ReadPlan, TimeLookup};
 pub use retention::{Ages, Retention};

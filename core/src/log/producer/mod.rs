@@ -8,6 +8,7 @@ mod table;
 
 pub use crate::format::producer::{OpenTransaction, PRODUCER_WINDOW, Producer};
 pub use refused::Refused;
+pub(crate) use refused::comes_before;
 pub use table::{Producers, SequenceCheck};
 
 use evicted::Evicted;

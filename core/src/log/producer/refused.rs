@@ -150,7 +150,7 @@ impl Refused {
 }
 
 /// Compares sequences, which wrap to 0 after the largest, by the shorter distance.
-fn comes_before(one: i32, other: i32) -> bool {
+pub(crate) fn comes_before(one: i32, other: i32) -> bool {
     let way = other.wrapping_sub(one) & i32::MAX;
     way > 0 && way < i32::MAX / 2
 }
