@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes};
 use seedlog_core::api::AcknowledgeType;
-use seedlog_core::ids::{ConnId, PartitionId};
+use seedlog_core::ids::{ConnId, NodeId, PartitionId};
 
 use crate::cluster::check::versions::Versions;
 
@@ -61,8 +61,9 @@ pub struct Period {
     /// The committed values, by the time of their commit.
     pub values: Versions<u64, Value>,
     pub offsets: BTreeMap<i64, Offset>,
-    /// The arrival of each confirmed acknowledgement, by offset, member and type.
-    pub confirmed_us: BTreeMap<(i64, String, AcknowledgeType), u64>,
+    /// The arrival of each confirmed acknowledgement, by broker, offset, member and type. A deposed leader may still
+    /// confirm a release, of which its successor knows nothing.
+    pub confirmed_us: BTreeMap<(NodeId, i64, String, AcknowledgeType), u64>,
 }
 
 impl Period {

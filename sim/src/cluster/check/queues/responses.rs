@@ -102,8 +102,9 @@ impl World {
                 all[0].0
             );
             let period = self.queues.queues.entry(queue).or_default();
-            let is_confirmed = |(offset, kind): &(i64, AcknowledgeType)| {
-                let since_us = period.confirmed_us.get(&(*offset, member.into(), *kind));
+            let is_confirmed = |&(offset, kind): &(i64, AcknowledgeType)| {
+                let key = (arrival.node(), offset, member.into(), kind);
+                let since_us = period.confirmed_us.get(&key);
                 since_us.is_some_and(|it| {
                     self.now_us < it + REPEATS_US
                         && self.history.metadata.has_led(id, arrival.node(), *it)
@@ -119,9 +120,8 @@ impl World {
         for &(offset, kind) in all.iter().filter(|_| error == ErrorCode::None) {
             let period = self.queues.queues.entry(queue).or_default();
             if kind != Renew && period.is_adopted_before(arrival.since_us) {
-                let earlier = period
-                    .confirmed_us
-                    .insert((offset, member.into(), kind), arrival.since_us);
+                let key = (arrival.node(), offset, member.into(), kind);
+                let earlier = period.confirmed_us.insert(key, arrival.since_us);
                 self.findings
                     .count_if("queue-repeat-confirmed", earlier.is_some());
             }
