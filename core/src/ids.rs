@@ -35,6 +35,7 @@ pub(crate) enum OpOwner {
     Preview,
     Following,
     LocalStore,
+    Tiers,
 }
 
 impl OpId {
@@ -57,6 +58,7 @@ impl OpId {
             Preview,
             Following,
             LocalStore,
+            Tiers,
         ];
         all.into_iter()
             .find(|it| *it as u64 == self.0 >> Self::NUMBER_BITS)

@@ -59,6 +59,7 @@ pub mod seed;
 pub mod shard;
 mod share;
 pub mod storage;
+mod tier;
 pub mod time;
 mod timers;
 pub mod transaction;

@@ -42,6 +42,11 @@ impl Seed {
         self.numbered(6)
     }
 
+    /// Returns the stream for the keys of the remote store.
+    pub(crate) fn stream_of_tiers(self) -> Stream {
+        self.numbered(7)
+    }
+
     fn numbered(self, number: u64) -> Stream {
         let mut rng = ChaCha8Rng::from_seed(self.0);
         rng.set_stream(number);

@@ -129,7 +129,7 @@ impl<'a> Rights<'a> {
     /// Attaches the connection's cache of granted rights.
     pub fn remembering(mut self, granted: &'a mut Granted) -> Rights<'a> {
         if !self.authorizer.is_open() {
-            granted.move_to(planted!(self, GrantOutlivesAcls => 0, else self.image.offset()));
+            granted.move_to(planted!(self, GrantOutlivesAcls => 0, else self.image.changed_at()));
             self.granted = Some(granted);
         }
         self

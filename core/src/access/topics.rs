@@ -7,7 +7,9 @@ use super::rights::{Guarded, REFUSED, Rights, Verdict, remove};
 use crate::api::AclOperation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::image::{AUTHORIZER_MODE, SCHEMAS_TOPIC, SUPER_USERS, fold_name, is_reserved};
+use crate::image::{
+    AUTHORIZER_MODE, RESTORE_FROM, SCHEMAS_TOPIC, SUPER_USERS, fold_name, is_reserved,
+};
 use crate::metadata::{COLLIDES, decide_name};
 use crate::principal::Principal;
 
@@ -132,6 +134,12 @@ impl Guarded for CreateTopicsRequest {
             if is_reserved(&it.name) && rights.identity().principal != Principal::BROKER {
                 let why = "this name is reserved for the schema registry";
                 return Some(it.refused(ErrorCode::InvalidTopic, why));
+            }
+            // A restore can read any archive in the store, whatever the ACLs of its topic say.
+            if it.configs.iter().any(|it| it.name == RESTORE_FROM)
+                && let Err(error) = rights.require_on_cluster(AclOperation::Alter)
+            {
+                return Some(it.refused(error, REFUSED));
             }
             Some(it.refused(rights.require_creation(&it.name).err()?, REFUSED))
         })

@@ -70,6 +70,15 @@ pub fn build_nullable(spec: BatchSpec, records: &[(Option<&[u8]>, Option<&[u8]>)
     batch.freeze()
 }
 
+/// Builds a batch that has these offsets and no record, as compaction leaves it.
+pub(crate) fn build_empty(spec: BatchSpec, base_offset: i64, last_offset_delta: i32) -> Bytes {
+    let mut batch = build_nullable(spec, &[]).to_vec();
+    batch[..8].copy_from_slice(&base_offset.to_be_bytes());
+    batch[23..27].copy_from_slice(&last_offset_delta.to_be_bytes());
+    complete(&mut batch);
+    batch.into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,6 +14,7 @@ mod records;
 pub use crate::legacy::batch::*;
 pub(crate) use attributes::{CODEC_ZSTD, attributes_of};
 pub use attributes::{is_compressed, is_transactional, is_zstd};
+pub(crate) use build::build_empty;
 pub use build::{BatchSpec, build_batch, build_nullable};
 pub(crate) use marker::{ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN};
 pub use marker::{AbortedRange, Marker, into_transactional};

@@ -9,6 +9,7 @@ mod login;
 pub mod peer;
 mod proxy;
 mod queues;
+mod remote;
 mod report;
 mod shard_message;
 mod transactions;
@@ -25,6 +26,11 @@ pub(crate) use queues::{
     QueueFetch, QueueRequest, QueueSave, QueueSaved, QueueValue, Worker,
 };
 pub use queues::{Discarded, QueueReport};
+pub(crate) use remote::CommitTier;
+pub use remote::{
+    RemoteConfig, RemoteDone, RemoteError, RemoteOpId, RemoteRequest, RemoteResult, TierEvent,
+    TierReport,
+};
 pub use report::{JournalReport, PeerReport, QuorumReport};
 pub(crate) use shard_message::{Internal, SessionRequest, ShardParts};
 pub use shard_message::{

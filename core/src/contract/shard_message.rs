@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::peer::Datagram;
 use super::queues::{QueueRequest, Worker};
+use super::remote::CommitTier;
 use super::transactions::{TransactionClient, TransactionRef};
 use crate::api::*;
 use crate::batch::Marker;
@@ -202,6 +203,8 @@ pub(crate) enum Internal {
     ReadUntil(ShardParts, i64),
     /// To the gateway of a ShareFetch: the fetch has acquired so many bytes, and waits for their save. It has no response.
     Acquired(u64),
+    /// To the metadata shard, for the controller. It has no response.
+    CommitTier(Vec<CommitTier>),
 }
 
 impl From<Internal> for ShardRequest {

@@ -4,6 +4,7 @@
 //! must survive being encoded and decoded again. `core/fuzz` runs the targets under libFuzzer, and
 //! `core/tests/decoders.rs` with random and damaged bytes.
 
+mod archive;
 mod log;
 mod manifest;
 mod metadata;
@@ -15,6 +16,7 @@ mod script;
 #[cfg(feature = "work")]
 mod compression;
 
+pub use archive::archive;
 #[cfg(feature = "work")]
 pub use compression::decompression;
 pub use log::{block_headers, frames, journal, rows};
@@ -82,5 +84,11 @@ pub const TARGETS: &[Target] = &[
         run: decompression,
         memory: 24 << 20,
         memory_per_byte: 64,
+    },
+    Target {
+        name: "archive",
+        run: archive,
+        memory: 16 << 10,
+        memory_per_byte: 128,
     },
 ];

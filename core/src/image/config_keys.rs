@@ -41,9 +41,8 @@ macro_rules! keys {
 }
 
 const ONLY_DEFAULT: &str = "Not supported: only the default value is accepted.";
-const IGNORED: &str =
-    "No effect: the broker has no tiered storage, and neither preallocates nor staggers segments.";
-/// Builds below this feature level refuse metadata in which a config marked `IGNORED` differs from its default.
+const IGNORED: &str = "No effect: the broker neither preallocates nor staggers segments.";
+/// Builds below this feature level refuse metadata in which a config of [`sets_ignored`] differs from its default.
 pub(crate) const IGNORED_SINCE: i16 = 4;
 
 keys! {
@@ -67,8 +66,10 @@ keys! {
     "index.interval.bytes" Int "4096" "log.index.interval.bytes" "No effect: every batch is in the index.";
     "leader.replication.throttled.replicas" List "" ""
         "The leaders, as * or a list of partition:broker, that serve lagging followers at no more than leader.replication.throttled.rate.";
-    "local.retention.bytes" Long "-2" "log.local.retention.bytes" IGNORED;
-    "local.retention.ms" Long "-2" "log.local.retention.ms" IGNORED;
+    "local.retention.bytes" Long "-2" "log.local.retention.bytes"
+        "In a tiered topic, retention.bytes for a broker's disk; -2 for the same value.";
+    "local.retention.ms" Long "-2" "log.local.retention.ms"
+        "In a tiered topic, retention.ms for a broker's disk; -2 for the same value.";
     "max.compaction.lag.ms" Long NEVER "log.cleaner.max.compaction.lag.ms"
         "The longest time from a record's append to its compaction, even in an idle partition.";
     "max.message.bytes" Int "1048588" "message.max.bytes" "The largest batch, after compression.";
@@ -85,9 +86,9 @@ keys! {
     "min.insync.replicas" Int "1" "min.insync.replicas"
         "The number of in-sync replicas that a write needs, whatever its acks. It never exceeds the replication factor.";
     "preallocate" Boolean "false" "log.preallocate" IGNORED;
-    "remote.log.copy.disable" Boolean "false" "" IGNORED;
-    "remote.log.delete.on.disable" Boolean "false" "" IGNORED;
-    "remote.storage.enable" Boolean "false" "" ONLY_DEFAULT;
+    "remote.log.copy.disable" Boolean "false" "" "Stops the uploads of a tiered topic. Its archive stays readable.";
+    "remote.log.delete.on.disable" Boolean "false" "" "Allows turning remote.storage.enable off, which deletes the archive.";
+    "remote.storage.enable" Boolean "false" "" "Uploads the topic's records to the remote store, so that disks can drop them.";
     "retention.bytes" Long "-1" "log.retention.bytes"
         "Retention deletes old segments while the partition is at least this large without them; -1 for no limit.";
     "retention.ms" Long "604800000" "log.retention.ms" "Retention deletes a segment when its records are this old; -1 for never.";
@@ -107,11 +108,14 @@ pub fn broker_name_of(name: &str) -> Option<&'static str> {
     Some(key.on_broker).filter(|it| !it.is_empty())
 }
 
-/// Whether `name` is a config without effect and `value` differs from its default. See [`IGNORED_SINCE`].
+/// Whether `name` is a config that older builds ignore, and `value` differs from its default. See [`IGNORED_SINCE`].
 pub(crate) fn sets_ignored(name: &str, value: &str) -> bool {
     let key = Key::of_topic(name).or(Key::of_broker(name));
     key.is_some_and(|it| {
-        it.documentation == IGNORED && !value.trim().eq_ignore_ascii_case(it.default)
+        let is_of_tiering =
+            it.name.starts_with("local.retention.") || it.name.starts_with("remote.log.");
+        (it.documentation == IGNORED || is_of_tiering)
+            && !value.trim().eq_ignore_ascii_case(it.default)
     })
 }
 

@@ -4,6 +4,7 @@
 //! next records are, is in `metadata/`.
 
 pub(crate) mod acls;
+pub(crate) mod archives;
 pub mod balancing;
 pub(crate) mod config_keys;
 pub(crate) mod data_loss;
@@ -11,6 +12,7 @@ pub(crate) mod dead_letters;
 pub(crate) mod group_config;
 mod internal_topics;
 pub(crate) mod numeric_configs;
+mod pointer;
 pub(crate) mod quotas;
 pub(crate) mod quote;
 pub(crate) mod record;
@@ -20,14 +22,17 @@ pub(crate) mod share_config;
 pub(crate) mod state;
 pub(crate) mod stopping;
 pub(crate) mod throttles;
+pub(crate) mod tiering_config;
 pub(crate) mod topic_config;
 
+pub use archives::{Archive, ArchiveName, Archives};
 pub use config_keys::{LISTED_CONFIGS, broker_name_of};
 pub use dead_letters::DeadLetterConfig;
 pub use group_config::GroupConfig;
 pub use internal_topics::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, fold_name};
 pub(crate) use internal_topics::{is_internal, is_reserved};
 pub use numeric_configs::is_cluster_config;
+pub use pointer::{Fork, Part, Pointer};
 pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{
     ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss, DeletedEpochRecord, FEATURE, LEVEL,
@@ -44,4 +49,7 @@ pub use security_records::{
 pub(crate) use share_config::ShareConfig;
 pub use state::{Image, Topic};
 pub use throttles::ThrottleKeys;
+pub use tiering_config::{
+    ARCHIVE_ADOPTING, ARCHIVE_NAME, ARCHIVE_PARTITIONS, RESTORE_BEFORE, RESTORE_FROM,
+};
 pub use topic_config::TopicConfig;

@@ -21,6 +21,8 @@ use crate::schema;
 pub const LEVEL: i16 = 8;
 /// The level from which the metadata may hold the backoff of share groups, and all configs of KIP-1191.
 pub(crate) const BACKOFF_SINCE: i16 = 8;
+/// The level from which a topic may be tiered.
+pub(crate) const TIERING_SINCE: i16 = 8;
 /// The level from which the cluster serves share groups.
 pub const SHARE_GROUPS_SINCE: i16 = 7;
 /// The level from which the cluster serves transactions.
@@ -197,7 +199,16 @@ schema! {
     }
 }
 
+/// The resource types of the records in `archives.rs`.
+pub(super) const RESOURCE_ARCHIVE: i8 = 100;
+pub(super) const RESOURCE_POINTER: i8 = 101;
+
 impl ConfigsRecord {
+    /// Whether the record holds an archive or a pointer, and no configs.
+    pub(crate) fn is_of_archives(&self) -> bool {
+        matches!(self.resource_type, RESOURCE_ARCHIVE | RESOURCE_POINTER)
+    }
+
     pub(crate) fn of_broker(name: &str, configs: Vec<ConfigEntry>) -> ConfigsRecord {
         ConfigsRecord {
             resource_type: RESOURCE_BROKER,
@@ -352,6 +363,7 @@ impl Record {
     pub fn level(&self) -> i16 {
         let configs = match self {
             Record::Topic(it) => &it.configs[..],
+            Record::Configs(it) if it.is_of_archives() => return TIERING_SINCE,
             Record::Configs(it) => &it.configs,
             Record::Member(it) if !it.listeners.is_empty() => return LISTENERS_SINCE,
             Record::DeletedEpoch(_) => return DELETED_EPOCH_SINCE,

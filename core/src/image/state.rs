@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::archives::Archives;
 use super::balancing::{self, is_on};
 use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, fold_name};
 use super::numeric_configs::{BROKER_SESSION, is_cluster_config};
@@ -51,6 +52,18 @@ pub struct Image {
     partitions: u64,
     topic_bytes: u64,
     security: Security,
+    archives: Archives,
+    changed_at: Hint,
+}
+
+/// A value that depends on how an image was built, and so is no part of its content.
+#[derive(Clone, Copy, Debug, Default)]
+struct Hint(i64);
+
+impl PartialEq for Hint {
+    fn eq(&self, _: &Hint) -> bool {
+        true
+    }
 }
 
 impl Topic {
@@ -157,11 +170,23 @@ impl Image {
         partitions: 0,
         topic_bytes: 0,
         security: Security::NONE,
+        archives: Archives::NONE,
+        changed_at: Hint(-1),
     };
 
     /// Returns the offset after the last applied record.
     pub fn offset(&self) -> i64 {
         self.offset
+    }
+
+    /// The offset of the last change other than of a pointer. Every upload moves a pointer, but no right and no route.
+    pub(crate) fn changed_at(&self) -> i64 {
+        self.changed_at.0
+    }
+
+    /// The archives of tiered topics.
+    pub fn archives(&self) -> &Archives {
+        &self.archives
     }
 
     /// The last registration of each broker.
@@ -389,6 +414,9 @@ impl Image {
     /// record that restates the current state changes nothing.
     pub fn apply(&mut self, records: &[Record], offset: i64) {
         self.offset = offset;
+        if !records.iter().all(Record::is_pointer) {
+            self.changed_at = Hint(offset);
+        }
         for record in records {
             match record {
                 Record::RegisterBroker(broker) => self.register(broker),
@@ -403,6 +431,7 @@ impl Image {
                     }
                 }
                 Record::RemoveTopic(topic) => {
+                    self.archives.topic_removed(topic.id);
                     let removed = self.remove_topic(topic.id);
                     let ranges = removed.iter().flat_map(|it| &it.ranges);
                     let epochs = ranges.map(|it| it.state.leader_epoch);
@@ -474,6 +503,10 @@ impl Image {
     }
 
     fn set_configs(&mut self, record: &ConfigsRecord) {
+        if record.is_of_archives() {
+            let partitions_of = |id| self.topics.get(&id).map_or(0, Topic::partitions);
+            return self.archives.apply(record, partitions_of);
+        }
         let configs = record.configs.clone();
         let named = match record.resource_type {
             RESOURCE_BROKER => &mut self.broker_configs,
@@ -518,6 +551,9 @@ impl Image {
             return Some(
                 "the metadata's first records are missing, and no snapshot holds them".into(),
             );
+        }
+        if let Some(fault) = self.archives.fault() {
+            return Some(fault);
         }
         if !(0..=i64::MAX / 2).contains(&self.next_producer_id) {
             return Some(format!("the next producer id is {}", self.next_producer_id));
@@ -602,6 +638,7 @@ impl Image {
             records.push(Record::Topic(topic.record.clone()));
             records.extend(topic.ranges.iter().cloned().map(Record::Partitions));
         }
+        records.extend(self.archives.records());
         records.extend(self.security.records());
         records.extend(self.controller.clone().map(Record::Controller));
         records

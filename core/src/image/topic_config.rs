@@ -220,10 +220,12 @@ impl TopicConfig {
             // Terraform send some of them with every topic.
             "compression.lz4.level" => drop(number(name, value, 1, 17)?),
             "file.delete.delay.ms" | "segment.jitter.ms" => drop(long(0)?),
+            "preallocate" => boolean(name, value)?,
+            // `tiering_config.rs` reads these.
             "local.retention.ms" | "local.retention.bytes" => drop(long(-2)?),
-            "preallocate" | "remote.log.copy.disable" | "remote.log.delete.on.disable" => {
-                boolean(name, value)?
-            }
+            "remote.storage.enable"
+            | "remote.log.copy.disable"
+            | "remote.log.delete.on.disable" => boolean(name, value)?,
             super::dead_letters::TOPIC_ENABLED => boolean(name, value)?,
             "index.interval.bytes" => drop(int(0)?),
             "segment.index.bytes" => drop(int(4)?),
@@ -399,7 +401,7 @@ mod tests {
             ("message.downconversion.enable", "false"),
             ("preallocate", "yes"),
             ("local.retention.bytes", "-3"),
-            ("remote.storage.enable", "true"),
+            ("remote.storage.enable", "yes"),
             ("no.such.key", "1"),
         ] {
             assert!(!taken(name, value), "{name}={value}");

@@ -1,6 +1,6 @@
 //! Decides where a log should start under retention by time and by size, and drops the segments below a new log start.
 
-use super::{Log, Segment};
+use super::{Log, Page, Segment};
 
 /// What retention wants done for one log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,6 +28,19 @@ pub struct Ages<'a> {
     pub written: &'a dyn Fn(u64) -> i64,
     /// Records age by their producers' timestamps alone. Only a planted bug sets this.
     pub trust: bool,
+}
+
+/// The limits of retention, and the times to apply them by.
+struct Rule<'a> {
+    ages: &'a Ages<'a>,
+    ms: i64,
+    bytes: i64,
+}
+
+/// A size that memory knows only by the pages of the batch index.
+pub(crate) struct Size {
+    pub at_least: u64,
+    pub estimate: u64,
 }
 
 /// The size and the times of a segment. For the active segment they include the tail.
@@ -59,6 +72,17 @@ impl Log {
     /// accepts (KIP-937). If a topic lifts that bound, one timestamp far in the future keeps its segment and all later
     /// ones. Here records go at the latest `retention.ms` after the segment's last append.
     pub fn retention(&self, ages: &Ages, last_stable: i64) -> Retention {
+        self.retention_within(self.config.retention(), ages, last_stable)
+    }
+
+    /// [`Log::retention`] with these limits, in ms and in bytes.
+    pub(crate) fn retention_within(
+        &self,
+        (ms, bytes): (i64, i64),
+        ages: &Ages,
+        last_stable: i64,
+    ) -> Retention {
+        let rule = &Rule { ages, ms, bytes };
         let mut due = Retention::default();
         let closed = self.closed_segments(ages.written);
         let sizes = self.segments.iter().map(|segment| segment.size);
@@ -70,9 +94,9 @@ impl Log {
                 break;
             }
             let footprint = Footprint::of(segment);
-            if !self.is_due(&footprint, bytes, ages) {
+            if !self.is_due(&footprint, bytes, rule) {
                 all = false;
-                due.again_by(self.expires_ms(&footprint, ages));
+                due.again_by(self.expires_ms(&footprint, rule));
                 break;
             }
             bytes -= footprint.size;
@@ -80,7 +104,7 @@ impl Log {
         }
         if self.job().is_none() && !planted!(self, RetentionSkipsActiveSegment) {
             let may_go = all && self.log_end <= last_stable;
-            self.check_active_segment(closed, bytes, may_go, ages, &mut due);
+            self.check_active_segment(closed, bytes, may_go, rule, &mut due);
         }
         let moves = |start: &i64| *start > self.log_start && *start <= last_stable;
         let newest = self.segments.iter().map(|it| it.last_ms.max(it.begun_ms));
@@ -117,9 +141,10 @@ impl Log {
         closed: usize,
         bytes: u64,
         may_go: bool,
-        ages: &Ages,
+        rule: &Rule,
         due: &mut Retention,
     ) {
+        let ages = rule.ages;
         let mut footprint = self.segments.get(closed).map(Footprint::of);
         if let (Some(front), Some(back)) = (self.tail.front(), self.tail.back()) {
             let [begun_ms, last_ms] =
@@ -143,18 +168,18 @@ impl Log {
         let lasted = footprint.last_ms.saturating_sub(footprint.begun_ms);
         let spans = !self.tail.is_empty() && lasted >= self.config.segment_ms;
         // No record expires before the first append does, so the tail is rarely scanned.
-        let (limit, _) = self.config.retention();
+        let limit = rule.ms;
         let begun_ago = ages.now_ms.saturating_sub(footprint.begun_ms);
         let may_be_old = limit >= 0 && (ages.trust || begun_ago > limit);
         if may_be_old {
             let times = self.tail.iter().map(|batch| batch.row.max_timestamp);
             footprint.max_timestamp = times.fold(footprint.max_timestamp, i64::max);
         }
-        if may_go && !spans && self.is_due(&footprint, bytes, ages) {
+        if may_go && !spans && self.is_due(&footprint, bytes, rule) {
             due.start = Some(self.log_end);
             return;
         }
-        due.again_by(self.expires_ms(&footprint, ages).filter(|_| may_go));
+        due.again_by(self.expires_ms(&footprint, rule).filter(|_| may_go));
         due.again_by(
             self.tail
                 .front()
@@ -167,36 +192,73 @@ impl Log {
 
     /// Whether a segment has expired, or the log is at least `retention.bytes` without it. `bytes` counts this segment
     /// and all later ones.
-    fn is_due(&self, footprint: &Footprint, bytes: u64, ages: &Ages) -> bool {
-        let (_, mut limit) = self.config.retention();
+    fn is_due(&self, footprint: &Footprint, bytes: u64, rule: &Rule) -> bool {
+        let mut limit = rule.bytes;
         planted!(self, RetentionBytesDoubled => limit = limit.saturating_mul(2));
         let left = bytes.saturating_sub(footprint.size);
         let left = planted!(self, RetentionBytesDeletesTooMuch => bytes, else left);
         let old = self
-            .expires_ms(footprint, ages)
-            .is_some_and(|at| ages.now_ms > at);
+            .expires_ms(footprint, rule)
+            .is_some_and(|at| rule.ages.now_ms > at);
         old || (limit >= 0 && left >= limit as u64)
     }
 
     /// The last wall time at which `retention.ms` keeps a segment. `None` if it is unlimited.
-    fn expires_ms(&self, footprint: &Footprint, ages: &Ages) -> Option<i64> {
-        let now_ms = ages.now_ms;
-        let (mut most_ms, _) = self.config.retention();
+    fn expires_ms(&self, footprint: &Footprint, rule: &Rule) -> Option<i64> {
+        let mut most_ms = rule.ms;
         planted!(self, RetentionMsTenfold => most_ms = most_ms.saturating_mul(10));
-        let time = if ages.trust {
-            footprint.max_timestamp.max(0)
-        } else {
-            // A wall clock that was set back makes the last append seem older than the first.
-            let last = footprint.last_ms.max(footprint.begun_ms).min(now_ms);
-            // A segment that grew beyond `segment.ms`, at the shard's segment limit, has records much newer than
-            // its first.
-            let first = last.saturating_sub(self.config.segment_ms.max(0));
-            let begun = footprint.begun_ms.max(first);
-            let begun = begun.min(last);
-            let last = planted!(self, RetentionFromSegmentStart => begun, else last);
-            footprint.max_timestamp.clamp(begun, last)
+        (most_ms >= 0).then(|| {
+            self.age_base_ms(footprint, rule.ages)
+                .saturating_add(most_ms)
+        })
+    }
+
+    /// The wall time from which a segment's age counts.
+    fn age_base_ms(&self, footprint: &Footprint, ages: &Ages) -> i64 {
+        if ages.trust {
+            return footprint.max_timestamp.max(0);
+        }
+        // A wall clock that was set back makes the last append seem older than the first.
+        let last = footprint.last_ms.max(footprint.begun_ms).min(ages.now_ms);
+        // A segment that grew beyond `segment.ms`, at the shard's segment limit, has records much newer than its first.
+        let first = last.saturating_sub(self.config.segment_ms.max(0));
+        let begun = footprint.begun_ms.max(first).min(last);
+        let last = planted!(self, RetentionFromSegmentStart => begun, else last);
+        footprint.max_timestamp.clamp(begun, last)
+    }
+
+    /// The same for an object of an archive that has this largest timestamp, and whose last record is at `offset`.
+    pub(crate) fn aged_from_ms(&self, offset: i64, max_timestamp: i64, ages: &Ages) -> Option<i64> {
+        if offset >= self.tail_start() {
+            let batch = self.tail.get(self.tail.count_up_to(offset))?;
+            return Some(self.tail.appended_ms(batch, (ages.written)(batch.seq)));
+        }
+        let footprint = Footprint {
+            max_timestamp,
+            ..Footprint::of(self.segment_at(offset)?)
         };
-        (most_ms >= 0).then(|| time.saturating_add(most_ms))
+        Some(self.age_base_ms(&footprint, ages))
+    }
+
+    /// The size of the batches from this offset on.
+    pub(crate) fn bytes_from(&self, offset: i64) -> Size {
+        let tail = self
+            .tail
+            .range(self.tail.count_while(|it| it.row.base < offset)..);
+        let mut at_least = tail.map(|it| u64::from(it.row.size)).sum();
+        let mut share = 0;
+        for segment in self.synced_segments_from(offset) {
+            let page = segment.pages_from(offset).next();
+            let Some(Page { from, to, .. }) = page else {
+                continue;
+            };
+            let below = if from.base < offset { to } else { from };
+            at_least += segment.size - below.position;
+            let after = u128::from(below.position - from.position) * (to.base - offset) as u128;
+            share += (after / (to.base - from.base) as u128) as u64;
+        }
+        let estimate = at_least + share;
+        Size { at_least, estimate }
     }
 
     /// Sets segment times that lie in the future, because the clock was ahead, to now. They then age from now, not from

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::archives;
 use super::config_checks::{
     Set, check_cluster, check_dead_letter_name, check_level, check_topic, entries,
 };
@@ -154,6 +155,12 @@ fn alter_one(
     if configs == before {
         return Ok(None);
     }
+    if let Some((_, topic)) = topic {
+        archives::check_topic(image, name, &configs)?;
+        archives::reserve(budget, before, &configs, topic.partitions())?;
+    } else if asked.resource_type == RESOURCE_BROKER && name.is_empty() {
+        archives::check_defaults(image, &configs)?;
+    }
     let held = if topic.is_none() && before.is_empty() {
         0
     } else {
@@ -227,6 +234,7 @@ pub(super) fn alter(
     config: &Config,
     resources: &[ConfigChanges],
     replaces: bool,
+    ids: &mut dyn FnMut() -> Uuid,
 ) -> (Vec<Record>, Vec<ResourceAltered>) {
     let all = resources.iter();
     let twice = doubled(all.map(|it| (it.resource_type, &it.resource_name)));
@@ -255,6 +263,11 @@ pub(super) fn alter(
         }
     });
     let results = results.collect();
+    let of_archives = records.iter().filter_map(|record| match record {
+        Record::Topic(topic) => archives::archive_record(image, topic, None, ids),
+        _ => None,
+    });
+    records.extend(Vec::from_iter(of_archives));
     records.extend(data_loss::acknowledge(image, &acknowledged));
     (records, results)
 }

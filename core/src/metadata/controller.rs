@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use super::{Space, decide};
+use super::Space;
+use super::decide::decide_with_store;
 use crate::api::{AclPermission, Request, Response};
 use crate::ids::{PartitionId, Uuid};
 use crate::image::{Image, Record, decode_records, encode_records};
@@ -24,7 +25,12 @@ pub(crate) enum Command {
     /// Appends the records that the quorum has decided for a client's request, and sends this response.
     Answer(Vec<Record>, Box<Response>),
     /// Decides a client's request, within the available space.
-    Admin(Box<Request>, Space),
+    Admin {
+        request: Box<Request>,
+        space: Space,
+        /// Whether this node has a remote store.
+        has_store: bool,
+    },
 }
 
 /// The rules of the metadata ledger.
@@ -72,8 +78,19 @@ impl Ledger for Controller {
         let (records, reply) = match command {
             Command::Append(records) => (records, Response::Nothing),
             Command::Answer(records, response) => (records, *response),
-            Command::Admin(request, space) => {
-                let decision = decide(image, space, turn.config, &request, &mut || ids.uuid());
+            Command::Admin {
+                request,
+                space,
+                has_store,
+            } => {
+                let decision = decide_with_store(
+                    image,
+                    space,
+                    turn.config,
+                    &request,
+                    &mut || ids.uuid(),
+                    has_store,
+                );
                 decision.map_or((Vec::new(), Response::Nothing), |it| {
                     (it.records, it.response)
                 })

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::alter::alter;
+use super::archives;
 use super::config_checks::{Set, check_level, check_topic, entries};
 use super::describe::of_topic;
 use super::placement::{check_placeable, has_leader, is_assignment, place};
@@ -14,6 +15,7 @@ use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
+use crate::image::archives::Source;
 use crate::image::config_keys::LISTED_CONFIGS;
 use crate::image::quote::Quote;
 use crate::image::{
@@ -51,7 +53,19 @@ pub fn decide(
     request: &Request,
     ids: &mut dyn FnMut() -> Uuid,
 ) -> Option<Decision> {
-    let mut budget = Budget::new(image, space, config);
+    decide_with_store(image, space, config, request, ids, false)
+}
+
+/// [`decide`] for a controller that may have a remote store. Only then can a topic be tiered.
+pub(super) fn decide_with_store(
+    image: &Image,
+    space: Space,
+    config: &Config,
+    request: &Request,
+    ids: &mut dyn FnMut() -> Uuid,
+    has_store: bool,
+) -> Option<Decision> {
+    let mut budget = Budget::new(image, space, config).with_store(has_store);
     Some(match request {
         Request::CreateTopics(request) => create_topics(budget, image, config, request, ids),
         Request::DeleteTopics(request) => delete_topics(image, request),
@@ -59,13 +73,14 @@ pub fn decide(
         Request::AlterConfigs(request) => {
             let resources =
                 Vec::from_iter(request.resources.iter().map(ConfigReplacement::as_changes));
-            let (mut records, results) = alter(budget, image, config, &resources, true);
+            let (mut records, results) = alter(budget, image, config, &resources, true, ids);
             records.retain(|_| !request.validate_only);
             let response = Response::AlterConfigs(AlterConfigsResponse { results });
             Decision { records, response }
         }
         Request::IncrementalAlterConfigs(request) => {
-            let (mut records, results) = alter(budget, image, config, &request.resources, false);
+            let (mut records, results) =
+                alter(budget, image, config, &request.resources, false, ids);
             records.retain(|_| !request.validate_only);
             let response =
                 Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results });
@@ -124,20 +139,27 @@ fn create_topics(
             let text = "the topic is named twice in the request".to_string();
             Err(invalid_request(text))
         } else {
-            check_new_topic(image, config, topic, &taken).and_then(|checked| {
-                budget.take(checked.0, ConfigEntry::bytes(&topic.name, &checked.1))?;
-                Ok(checked)
+            check_new_topic(image, config, topic, &taken).and_then(|(partitions, checked)| {
+                archives::reserve(&mut budget, &[], &checked.configs, partitions)?;
+                budget.take(
+                    partitions,
+                    ConfigEntry::bytes(&topic.name, &checked.configs),
+                )?;
+                Ok((partitions, checked))
             })
         };
         topics.push(match outcome {
-            Ok((partitions, configs)) => {
+            Ok((partitions, NewConfigs { configs, source })) => {
                 let id = ids();
                 taken.insert(fold_name(&topic.name));
                 if !request.validate_only {
                     if topic.name == TRANSACTIONS_TOPIC {
                         records.push(Record::Transactions(TransactionsRecord { topic: id }));
                     }
-                    records.push(topic_record(config, topic, id, configs.clone()));
+                    let record = topic_record(config, topic, id, configs.clone());
+                    let source = source.map(|it| Source { partitions, ..it });
+                    let archive = archives::archive_record(image, &record, source, ids);
+                    records.extend([Record::Topic(record)].into_iter().chain(archive));
                     records.extend(new_partitions(image, config, topic, id, partitions));
                 }
                 created(image, config, topic, id, partitions, &configs)
@@ -156,10 +178,10 @@ fn topic_record(
     topic: &NewTopic,
     id: Uuid,
     mut configs: Vec<ConfigEntry>,
-) -> Record {
+) -> TopicRecord {
     planted!(config, IgnoreRetentionBytes => configs.retain(|it| it.key != "retention.bytes"));
     let name = topic.name.clone();
-    Record::Topic(TopicRecord { id, name, configs })
+    TopicRecord { id, name, configs }
 }
 
 /// Returns the replication factor of a new topic. The caller validates it.
@@ -264,7 +286,7 @@ pub(super) fn already_created(
 ) -> Option<TopicCreated> {
     let (id, known) = image.named(&topic.name)?;
     let partitions = known.partitions();
-    let is_same = known.configs() == check_configs(image, config, topic).ok()?
+    let is_same = known.configs() == check_configs(image, config, topic).ok()?.configs
         && u64::from(partitions) == wanted_partitions(config, topic)
         && factor_in(image, id) == factor_of(image, config, topic);
     is_same.then(|| created(image, config, topic, id, partitions, known.configs()))
@@ -275,7 +297,7 @@ fn check_new_topic(
     config: &Config,
     topic: &NewTopic,
     taken: &BTreeSet<String>,
-) -> Result<(u32, Vec<ConfigEntry>), Refusal> {
+) -> Result<(u32, NewConfigs), Refusal> {
     check_name(&topic.name).map_err(|text| (ErrorCode::InvalidTopic, text))?;
     if topic.name == CLUSTER_METADATA {
         let text = "this is the name of the cluster's own metadata".to_string();
@@ -308,12 +330,14 @@ fn check_new_topic(
     Ok((partitions, configs))
 }
 
+/// The configs of a new topic, and the archive from which it is restored.
+struct NewConfigs {
+    configs: Vec<ConfigEntry>,
+    source: Option<Source>,
+}
+
 /// Validates a new topic's configs. As in Kafka 4.3, the last value of a duplicate key counts, and none may be null.
-fn check_configs(
-    image: &Image,
-    config: &Config,
-    topic: &NewTopic,
-) -> Result<Vec<ConfigEntry>, Refusal> {
+fn check_configs(image: &Image, config: &Config, topic: &NewTopic) -> Result<NewConfigs, Refusal> {
     if let Some(NewConfig { name, .. }) = topic.configs.iter().find(|it| it.value.is_none()) {
         return Err(invalid_config(format!("{} has no value", Quote(name))));
     }
@@ -322,9 +346,12 @@ fn check_configs(
         .iter()
         .filter_map(|it| Some((&it.name[..], it.value.as_deref()?)));
     let mut set: Set = set.collect();
+    let source = archives::take_source(image, &mut set)?;
     check_topic(image, config, &topic.name, &mut set)?;
     check_level(image, &set)?;
-    Ok(entries(&set))
+    let configs = entries(&set);
+    archives::check_topic(image, &topic.name, &configs)?;
+    Ok(NewConfigs { configs, source })
 }
 
 /// Returns the partition count. Validates in the order of `ReplicationControlManager.createTopic`: the replication
@@ -524,6 +551,9 @@ fn create_partitions(
             if budget.partitions() + u64::from(added) > ADDED_MAX {
                 let text = format!("a request may add {ADDED_MAX} partitions in all");
                 return Err((ErrorCode::PolicyViolation, text));
+            }
+            if image.archives().of_topic(id).is_some() {
+                budget.take_pointers(added)?;
             }
             budget.take(added, 0)?;
             if !request.validate_only {

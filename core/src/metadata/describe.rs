@@ -23,6 +23,7 @@ use crate::image::share_config::{SHARE_KEYS, SHARE_NUMBERS};
 use crate::image::state::Image;
 use crate::image::throttles::is_rate;
 use crate::image::topic_config::TopicConfig;
+use crate::image::{ARCHIVE_ADOPTING, ARCHIVE_NAME, ARCHIVE_PARTITIONS, ArchiveName};
 use crate::image::{AUTHORIZER_MODE, SUPER_USERS};
 
 /// The approximate bytes of memory that the configs of one resource take in a response.
@@ -83,6 +84,39 @@ fn data_loss(image: &Image, topic: Uuid) -> Option<DescribedConfig> {
     );
     let what = "partition:broker:leader epoch of each partition's last unclean election, which may have lost records. Delete it to acknowledge that.";
     (!all.is_empty()).then(|| plain(DATA_LOSS, Kind::List, (all.join(","), SOURCE_STATIC), what))
+}
+
+/// Describes a tiered topic's archive. A mirror would copy these entries if they came unasked.
+fn of_archive(image: &Image, config: &Config, topic: Uuid) -> Option<[DescribedConfig; 3]> {
+    let archive = image.archives().of_topic(topic)?;
+    let name = ArchiveName::new(config.cluster_id, archive.id()).to_string();
+    let each = archive
+        .pointers()
+        .map(|(index, it)| format!("{index}:{}:{}", it.end, it.bytes));
+    let each = Vec::from_iter(each).join(",");
+    let adopting =
+        (0..image.topics().get(&topic)?.partitions()).filter(|it| archive.awaits_adoption(*it));
+    let adopting = Vec::from_iter(adopting.map(|it| it.to_string())).join(",");
+    Some([
+        plain(
+            ARCHIVE_NAME,
+            Kind::Text,
+            (name, SOURCE_STATIC),
+            "The topic's archive in the remote store.",
+        ),
+        plain(
+            ARCHIVE_PARTITIONS,
+            Kind::List,
+            (each, SOURCE_STATIC),
+            "partition:end offset:bytes of each partition in that archive.",
+        ),
+        plain(
+            ARCHIVE_ADOPTING,
+            Kind::List,
+            (adopting, SOURCE_STATIC),
+            "The partitions that serve nobody until their leaders have read the remote store.",
+        ),
+    ])
 }
 
 /// Describes the brokers that are being decommissioned, if there are any.
@@ -508,6 +542,9 @@ fn of_resource(
             };
             let mut all = of_topic(image, topic.configs(), replicas, wanted);
             all.extend(data_loss(image, id));
+            if !asks_for_all(query) {
+                all.extend(of_archive(image, config, id).into_iter().flatten());
+            }
             Ok(all)
         }
         RESOURCE_BROKER if name.is_empty() => Ok(topic_defaults(image)

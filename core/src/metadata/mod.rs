@@ -5,6 +5,7 @@
 //! Kafka's `ReplicationControlManager` and `ControllerApis`.
 
 mod alter;
+pub(crate) mod archives;
 pub(crate) mod brokers;
 mod config_checks;
 mod controller;

@@ -64,11 +64,15 @@ pub(crate) fn remove(image: &Image, node: NodeId) -> Vec<Record> {
 /// Returns the records that begin the survivor's first epoch. [`next_of_recovery`] needs nothing else to finish.
 pub(crate) fn begin_recovery(image: &Image, lost: &[NodeId]) -> Vec<Record> {
     let next = image.next_producer_id() + PRODUCER_ID_MARGIN;
-    vec![
+    let records = [
         Record::Level(LevelRecord { level: LEVEL }),
         Record::ProducerIds(ProducerIdsRecord { next }),
         bar(image, lost),
-    ]
+    ];
+    records
+        .into_iter()
+        .chain(image.archives().adoption())
+        .collect()
 }
 
 /// Returns the next records that remove lost members, for at most `most` partitions. `survivor` is the controller.

@@ -14,7 +14,7 @@ use siphasher::sip::SipHasher13;
 
 use super::Space;
 use super::alter::configs_of;
-use super::decide::{already_created, decide};
+use super::decide::{already_created, decide_with_store};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
@@ -85,7 +85,7 @@ impl<'a> Changes<'a> {
                         changes.created_ids.insert(it.id);
                     }
                 },
-                Record::Configs(it) => {
+                Record::Configs(it) if !it.is_of_archives() => {
                     let old = match it.resource_type {
                         RESOURCE_GROUP => {
                             image.group_configs().get(&it.name).map_or(&[][..], |it| it)
@@ -253,7 +253,7 @@ impl Subjects {
             removing: 0,
             journal_bytes: u64::MAX,
         };
-        let decision = decide(image, space, config, request, &mut || Uuid::ZERO)?;
+        let decision = decide_with_store(image, space, config, request, &mut || Uuid::ZERO, true)?;
         let mut response = decision.records.is_empty().then_some(decision.response)?;
         match (request, &mut response) {
             (Request::CreateTopics(asked), Response::CreateTopics(told)) => {
@@ -308,6 +308,7 @@ impl Subjects {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metadata::decide;
 
     const SPACE: Space = Space {
         removing: 0,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::config::Config;
 use crate::error_code::ErrorCode;
+use crate::image::archives::POINTER_BYTES;
 use crate::image::quote::Quote;
 use crate::image::state::Image;
 
@@ -86,6 +87,9 @@ pub(super) struct Budget<'a> {
     partitions: u64,
     bytes: u64,
     topics: u64,
+    /// The space that pointers have, or will have. It is reserved in advance, because no upload can be refused.
+    pointer_bytes: u64,
+    has_store: bool,
 }
 
 impl<'a> Budget<'a> {
@@ -94,6 +98,11 @@ impl<'a> Budget<'a> {
     }
 
     pub fn new(image: &'a Image, space: Space, config: &'a Config) -> Budget<'a> {
+        let tiered = image
+            .archives()
+            .topics()
+            .filter_map(|it| image.topics().get(&it));
+        let pointers = tiered.map(|it| u64::from(it.partitions())).sum::<u64>();
         Budget {
             image,
             config,
@@ -101,7 +110,39 @@ impl<'a> Budget<'a> {
             partitions: 0,
             bytes: 0,
             topics: 0,
+            pointer_bytes: (pointers + image.archives().iter().count() as u64) * POINTER_BYTES,
+            has_store: false,
         }
+    }
+
+    /// Allows new archives if the controller has a remote store.
+    pub fn with_store(self, has_store: bool) -> Budget<'a> {
+        Budget { has_store, ..self }
+    }
+
+    /// Reserves a new archive.
+    pub fn take_archive(&mut self, partitions: u32) -> Result<(), Refusal> {
+        if !self.has_store {
+            let text = "the controller has no remote store: start every node with --remote-store";
+            return Err(invalid_config(text.into()));
+        }
+        self.take_pointers(partitions.saturating_add(1))?;
+        self.append(POINTER_BYTES)
+    }
+
+    /// Reserves the pointers of so many partitions.
+    pub fn take_pointers(&mut self, partitions: u32) -> Result<(), Refusal> {
+        let bytes = u64::from(partitions) * POINTER_BYTES;
+        if self.stored() + bytes > self.config.topic_bytes_max() {
+            let text = "the broker has no room for the metadata of more tiered partitions";
+            return Err((ErrorCode::PolicyViolation, text.into()));
+        }
+        self.pointer_bytes += bytes;
+        Ok(())
+    }
+
+    fn stored(&self) -> u64 {
+        self.image.topic_bytes() + self.image.security().bytes() + self.pointer_bytes + self.bytes
     }
 
     /// Reserves partitions and bytes of metadata. All topics are written into the journal as one snapshot, so their
@@ -133,8 +174,7 @@ impl<'a> Budget<'a> {
 
     /// Reserves space for a record of `bytes` bytes that replaces one of `before` bytes.
     pub fn change(&mut self, before: u64, bytes: u64) -> Result<(), Refusal> {
-        let stored = self.image.topic_bytes() + self.image.security().bytes();
-        let all = stored + self.bytes + bytes - before;
+        let all = self.stored() + bytes - before;
         if bytes > before && all > self.config.topic_bytes_max() {
             let text =
                 "the broker has no room for the metadata of more topics, configs, users or ACLs";

@@ -5,9 +5,12 @@
 //! journal or a file. Only the commit rule in `role.rs` moves a high watermark.
 
 mod role;
+mod tiered_replica;
+mod tiering;
 mod waiters;
 
 pub use role::{CommitRule, Leadership};
+pub(crate) use tiering::RESTART_BATCHES_MAX;
 pub use waiters::{Outcome, Waiters, Watermark};
 
 use bytes::Bytes;
@@ -17,19 +20,25 @@ use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::log::{Ages, AppendError, Appended, Log, Position, Prefix, Retention, ValidatedBatch};
 use role::Role;
+use tiering::Tiering;
 
 /// One replica. Once it is open, log start <= high watermark <= log end.
 #[derive(Clone, Debug)]
 pub struct Replica {
     log: Log,
     role: Role,
+    tiering: Option<Box<Tiering>>,
 }
 
 impl Replica {
     /// An offline replica, with nothing committed yet.
     pub fn new(log: Log) -> Replica {
         let role = Role::default();
-        Replica { log, role }
+        Replica {
+            log,
+            role,
+            tiering: None,
+        }
     }
 
     /// The whole log, including uncommitted batches.
@@ -136,6 +145,9 @@ impl Replica {
         self.log.set_cleaned_by_all(Some(0));
         self.log.follow();
         self.role.follow(epoch);
+        if let Some(tiering) = &mut self.tiering {
+            tiering.wanted_start = 0;
+        }
     }
 
     /// Records a follower's durable end on a leader, or the leader's high watermark on a follower. Both count only as
@@ -209,6 +221,10 @@ impl Replica {
         last: i32,
         offset: i64,
     ) -> Result<Option<(i32, i64)>, ErrorCode> {
+        // Every log that has led has the records of the archive.
+        if self.is_remote(offset) {
+            return Ok(None);
+        }
         let diverging = self
             .log
             .diverging(self.meant_epoch(last), offset, self.leader_epoch())?;

@@ -20,4 +20,6 @@ pub enum Finder {
     TransactionSeeds,
     /// A seed of a cluster with share groups: `seedlog-sim cluster --planted`.
     QueueSeeds,
+    /// A seed of a cluster with tiered storage: `seedlog-sim cluster --planted`.
+    TieringSeeds,
 }

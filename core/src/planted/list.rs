@@ -428,6 +428,23 @@ bugs! {
     IdleQueueEvictedWithLocks = 978, [QueueSeeds], "A queue that no fetch has visited for a minute leaves memory although it has locks.";
     EndedFetchKeepsWakeUp = 979, [QueueSeeds], "A woken share fetch that ends without visiting its queue wakes no other parked fetch.";
 
+    // Tiered storage.
+    LogStartPassesArchive = 800, [TieringSeeds], "Local retention drops records that no committed index lists.";
+    UploadPassesStableOffset = 801, [TieringSeeds], "A leader uploads the batches of open transactions.";
+    UncleanLeaderKeepsLog = 802, [TieringSeeds], "The winner of an unclean election keeps a log that contradicts the archive.";
+    CommitIgnoresBase = 803, [TieringSeeds], "The controller commits a pointer that builds on an earlier one.";
+    CollectorTakesNextNumber = 804, [TieringSeeds], "A sweep deletes the keys of the index that is not committed yet.";
+    RestoredBrokerDoesNotFork = 805, [TieringSeeds], "A leader goes on in a fork whose indexes are ahead of its pointer.";
+    QueueSkipsToLogStart = 806, [TieringSeeds], "A queue finishes the offsets that are only in the archive.";
+    RestartLacksProducers = 807, [TieringSeeds], "A new follower of a tiered partition does not learn the producers below its log start.";
+    ObjectLacksAborts = 808, [TieringSeeds], "An object's table lists no aborted transaction.";
+    ArchivedBytesCountTwice = 809, [TieringSeeds], "retention.bytes counts the records that are both on the disk and in the archive twice.";
+    UploadNotReadBack = 810, [TieringSeeds], "A leader commits an object without reading it back.";
+    UploadToPrivateStore = 811, [TieringSeeds], "A broker works with a store that the other nodes do not use.";
+    RestoreNeedsIndexOfOriginal = 812, [TieringSeeds], "A restored partition points to an index of the original, whose next upload deletes it.";
+    OriginalDeletesBorrowed = 813, [TieringSeeds], "A trim or retention of the original deletes the objects that a restored topic borrows.";
+    AdoptionIgnoresLaterEpoch = 814, [Scenario("scenarios/cluster/recovery-commits-a-replaced-index.sim")], "After a recovery, a leader keeps its index although a later leader has put one of the same number.";
+
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";
     ProxyTellsFirstOffsets = 951, [Scenario("scenarios/cluster/http-producer.sim"), Test("merged_requests_learn_their_own_offsets")], "Each request of a merged batch is told the batch's first offsets.";

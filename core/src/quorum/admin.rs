@@ -8,8 +8,8 @@ use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::{BALANCING_SINCE, is_balancing};
 use crate::image::numeric_configs::NumericConfig;
-use crate::image::record::BACKOFF_SINCE;
 use crate::image::record::USED_FEATURES;
+use crate::image::record::{BACKOFF_SINCE, TIERING_SINCE};
 use crate::image::{
     ConfigEntry, ConfigsRecord, FEATURE, LEVEL, LevelRecord, MemberRecord, Record, SHARE_FEATURE,
     SHARE_GROUPS_SINCE, Security, ShareConfig, TRANSACTION_FEATURE, TRANSACTIONS_SINCE,
@@ -235,6 +235,9 @@ fn unsupported_feature(view: &View, level: i16, next_voters: &[NodeId]) -> Optio
         )),
         ..SHARE_GROUPS_SINCE if image.has_share_groups() => {
             Some("share groups, and this cluster has had one".into())
+        }
+        ..TIERING_SINCE if image.archives().iter().next().is_some() => {
+            Some("tiered topics, and this cluster has an archive".into())
         }
         _ if newer.is_some() => newer.map(|it| format!("{it}: delete that config first")),
         1 => needs_level_2(view, next_voters).map(String::from),

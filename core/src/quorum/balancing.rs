@@ -58,7 +58,7 @@ impl Balancing {
         }
         let brokers = image.members().values().filter(|it| it.is_broker);
         let seen = (
-            image.offset(),
+            image.changed_at(),
             Vec::from_iter(brokers.map(|it| self.broker(view, it))),
         );
         if self.idle_at.as_ref() != Some(&seen) {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use super::balancing::{Balancing, Step};
 use super::election::{Election, Vote};
 use super::forwarding::Incoming;
+use super::tier_commits::{self, TierCommits};
 use super::view::View;
 use super::voters::Change;
 use super::{admin, voters};
@@ -53,6 +54,9 @@ pub struct Controlling {
     is_reconciled: bool,
     change: Option<VoterChange>,
     balancing: Balancing,
+    pub(super) tier_commits: TierCommits,
+    /// Whether this node has a remote store.
+    pub(super) has_store: bool,
 }
 
 /// How the controller handles a request.
@@ -85,7 +89,10 @@ fn only_adds_replicas(image: &Image, request: &Request) -> bool {
 
 impl Controlling {
     pub fn receive_request(&mut self, from: Address, request: Forwarded) {
-        self.incoming.receive(from, request);
+        match tier_commits::decode(&request) {
+            Some(commits) => self.tier_commits.receive(from.node, commits),
+            None => self.incoming.receive(from, request),
+        }
     }
 
     pub fn receive_proposal(&mut self, leader: NodeId, proposal: &AlterIsr) {
@@ -97,6 +104,7 @@ impl Controlling {
         self.incoming.clear();
         self.unconfirmed.clear();
         self.isr_changes.clear();
+        self.tier_commits = TierCommits::default();
         self.change = None;
         self.balancing = Balancing::default();
     }
@@ -252,7 +260,11 @@ impl Controlling {
             ),
             None => match admin::decide(view, request, next_voters) {
                 Some((records, response)) => Command::Answer(records, response.into()),
-                None => Command::Admin(Box::new(with_setter(request, rights)), space),
+                None => Command::Admin {
+                    request: Box::new(with_setter(request, rights)),
+                    space,
+                    has_store: self.has_store,
+                },
             },
         })
     }
@@ -282,6 +294,6 @@ impl Controlling {
     }
 
     pub fn unfinished(&self) -> usize {
-        self.incoming.unfinished() + self.isr_changes.len()
+        self.incoming.unfinished() + self.isr_changes.len() + self.tier_commits.len()
     }
 }

@@ -131,7 +131,7 @@ pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool 
 
 fn reads_committed_records(fetch: &PartitionFetch, replica: &Replica) -> bool {
     let offset = fetch.fetch_offset;
-    (replica.log().start()..replica.high_watermark()).contains(&offset)
+    (replica.start()..replica.high_watermark()).contains(&offset)
         && replica.diverging(fetch.last_fetched_epoch, offset) == Ok(None)
 }
 

@@ -8,12 +8,13 @@ use super::election::{Election, ElectionStatus, LogEnd, SESSION_MS, STATUS_MS, V
 use super::forwarding::Outgoing;
 use super::lease::Lease;
 use super::lineage::{Lineage, has_later_start, progress_of};
+use super::tier_commits::{self, TierCommits};
 use super::view::{Process, View};
 use crate::api::{Listener, Request, Response};
 use crate::broker::NodeState;
 use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
-use crate::contract::{HaltCause, PeerReport, QuorumReport, ShardEvent};
+use crate::contract::{CommitTier, HaltCause, PeerReport, QuorumReport, ShardEvent};
 use crate::ids::{Caller, NodeId, ShardId, Uuid};
 use crate::image::{Image, LEVEL, Record};
 use crate::metadata::{Command, Space};
@@ -662,6 +663,33 @@ impl Member {
     /// Queues a client's request for the controller.
     pub fn forward(&mut self, turn: &Turn, caller: Caller, client: &Identity, request: &Request) {
         self.outgoing.submit(turn, caller, client, request);
+    }
+
+    /// Passes the proposals of this broker's leaders to the controller.
+    pub fn commit_tiers(&mut self, turn: &mut Turn, commits: Vec<CommitTier>) {
+        let QuorumState {
+            me, epoch, leader, ..
+        } = self.state;
+        match leader {
+            Some(_) if self.leads() => self.controlling.tier_commits.receive(me.node, commits),
+            Some(leader) => turn.send(
+                me,
+                leader,
+                PeerMessage::Request(tier_commits::encode(epoch, &commits)),
+            ),
+            None => {}
+        }
+    }
+
+    /// The proposals of pointers that wait for the controller. There are none unless this node leads.
+    pub fn tier_commits(&mut self) -> &mut TierCommits {
+        &mut self.controlling.tier_commits
+    }
+
+    /// Says whether this node has a remote store.
+    pub fn with_store(mut self, has_store: bool) -> Member {
+        self.controlling.has_store = has_store;
+        self
     }
 
     /// Ends a turn in which the shards got the metadata up to this offset. Returns the responses of the forwarded

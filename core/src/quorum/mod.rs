@@ -15,6 +15,7 @@ mod forwarding;
 pub(crate) mod lease;
 mod lineage;
 mod member;
+mod tier_commits;
 mod view;
 mod voters;
 

@@ -146,7 +146,7 @@ impl FollowerSession {
         !self.watermarks.is_empty() && (is_handing_over || !may_wait)
     }
 
-    fn push(&mut self, response: Continuation) {
+    fn push(&mut self, response: Continuation, replica: Option<&Replica>) {
         let may_append = response.diverging_end < 0;
         assert!(
             may_append || response.batches.is_empty(),
@@ -154,6 +154,10 @@ impl FollowerSession {
         );
         self.response_bytes +=
             size_of::<Continuation>() + response.batches.iter().map(|it| it.len()).sum::<usize>();
+        // `Server::send` adds the producers.
+        self.response_bytes += replica
+            .filter(|_| response.restart_at >= 0)
+            .map_or(0, Replica::restart_bytes_max);
         self.responses.push(response);
     }
 
@@ -174,7 +178,7 @@ impl FollowerSession {
         state.awaits_response = read.is_some() && !may_read_disk;
         state.is_queued = state.awaits_response;
         match read {
-            None => self.push(response),
+            None => self.push(response, replica),
             Some(read) if may_read_disk => {
                 self.is_reading = true;
                 let op = turn.disk_for(OpOwner::Replication, read.request());
@@ -440,6 +444,14 @@ impl Server {
                 pulled.continuations = std::mem::take(&mut session.responses);
                 for response in &mut pulled.continuations {
                     response.ages = storage.append_ages(turn, response);
+                    if response.restart_at >= 0 {
+                        let producers = storage.producers_below(
+                            turn,
+                            response.position.id,
+                            response.restart_at,
+                        );
+                        response.batches.splice(..0, producers);
+                    }
                 }
                 (session.wants_batches, session.response_bytes) = (false, 0);
             }
@@ -516,6 +528,6 @@ impl Server {
                 why: format!("{}: it cannot be read", read.file()),
             });
         }
-        session.push(response);
+        session.push(response, replica.as_deref());
     }
 }

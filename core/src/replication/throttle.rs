@@ -66,13 +66,13 @@ impl Throttle {
     /// Reads the rates at the start of a turn. Returns the held partitions that may try again.
     #[inline]
     pub fn release(&mut self, turn: &Turn, keys: ThrottleKeys) -> Vec<PartitionId> {
-        if self.held.is_empty() && self.offset == turn.image.offset() {
+        if self.held.is_empty() && self.offset == turn.image.changed_at() {
             return Vec::new();
         }
         let image = turn.image;
         let config = turn.config;
         // New metadata releases all partitions, because a replica that has joined the ISR must not delay commits.
-        let is_new = std::mem::replace(&mut self.offset, image.offset()) != image.offset();
+        let is_new = std::mem::replace(&mut self.offset, image.changed_at()) != image.changed_at();
         if is_new {
             let [rate, rebalance_rate] = [rate_at(turn, keys, config.node), rebalance_rate(turn)]
                 .map(|rate| rate.map(|it| it.div_ceil(config.shards.max(1).into())));

@@ -13,13 +13,16 @@ mod isolation;
 mod pending;
 mod produce;
 mod query;
+mod remote_reads;
 mod transactions;
 
 pub use group_events::{send_coordinator_response, send_group_event};
 pub(crate) use isolation::Isolation;
 pub(crate) use pending::{AwaitsMetadata, Batch, Blocked};
 pub(crate) use produce::validation::shed_error;
+pub(crate) use query::admin::Deletion;
 pub(crate) use query::lookups::Lookup;
+pub(crate) use remote_reads::RemoteRead;
 pub(crate) use transactions::{Requester, Unverified, unverified_error};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -32,6 +35,7 @@ use pending::PendingRequest;
 use produce::blocked::BlockedBatches;
 use produce::validation::Validator;
 use query::lookups::{Lookups, SearchJob};
+use remote_reads::RemoteReads;
 
 use crate::batch::{ABORTING_MARKER_LEN, NAMED_MAX};
 use crate::contract::{
@@ -68,13 +72,14 @@ pub(crate) struct Requests {
     blocked_callers: BTreeSet<Caller>,
     fetch_waiters: FetchWaiters,
     fetch_sessions: FetchSessions,
-    /// The DeleteRecords parts that wait for a marker, with the offsets that they ask for.
+    /// The DeleteRecords parts that wait for a marker or a pointer, with the offsets that they ask for.
     parked_deletes: BTreeMap<PartitionId, Vec<(PartId, i64)>>,
     next_work: u64,
     search_jobs: BTreeMap<WorkId, SearchJob>,
     lookups: Lookups,
     validator: Validator,
     reads: DiskReads,
+    remote_reads: RemoteReads,
     /// Bytes that recompression has added to the batches of all pending requests.
     grown: u64,
 }
@@ -407,7 +412,8 @@ impl Requests {
         for id in self.commit_waiters.partitions() {
             assert!(is_hosted(id), "{id:?}: waits without a log");
         }
-        let search_jobs = self.search_jobs.len() + self.reads.lookups();
+        let search_jobs =
+            self.search_jobs.len() + self.reads.lookups() + self.remote_reads.lookups();
         assert_eq!(
             search_jobs,
             self.lookups.running(),
@@ -434,6 +440,7 @@ impl Requests {
             lookups,
             validator,
             reads,
+            remote_reads,
             // A session outlives its fetches.
             fetch_sessions: _,
             next: _,
@@ -442,7 +449,7 @@ impl Requests {
             must_check_shed: _,
         } = self;
         [
-            ("reads", reads.len()),
+            ("reads", reads.len() + remote_reads.len()),
             ("batches in validation", validator.len() + search_jobs.len()),
             ("lookups", lookups.len()),
             (

@@ -114,6 +114,8 @@ impl Shard {
                 self.transaction_event(now, id, event, out);
             } else if let Some(message) = self.mailbox.pop_front() {
                 self.receive_message(now, self.config.shard, message, out);
+            } else if let Some(read) = self.requests.next_remote_read() {
+                self.poll_remote_read(now, read, out);
             } else if self.queues.has_work() {
                 self.queues.run(turn!(self, now, out), &self.storage);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
@@ -173,6 +175,7 @@ impl Shard {
                 let replica = id.and_then(|id| storage.replica_mut(id));
                 self.replication.read_done(turn, replica, op, result);
             }
+            OpOwner::Tiers => self.tiers.disk_done(op, result),
             OpOwner::Groups => load_on(turn, &mut self.groups, storage, op, result),
             OpOwner::Transactions => load_on(turn, &mut self.transactions, storage, op, result),
             OpOwner::Controller => load_on(turn, &mut metadata.controller, storage, op, result),
@@ -327,6 +330,7 @@ impl Shard {
         let begins = self.image.is_none();
         let mut image = self.image.take().filter(|_| !first).unwrap_or_default();
         image.apply(records, offset);
+        let image_has_changed = image.changed_at() == offset;
         self.offsets_topic = image.names().get(OFFSETS_TOPIC).copied();
         self.transactions_topic = image.transactions_topic().map(|(id, _)| id);
         let turn = turn!(self, now, out);
@@ -348,6 +352,9 @@ impl Shard {
         }
         self.image = Some(image);
         let turn = turn!(self, now, out);
+        if self.config.is_quorum() && image_has_changed {
+            self.tiers.metadata_changed(turn);
+        }
         self.storage.report_applied(turn);
         self.gateway.note_fencing(turn, first, records);
         self.requests.recheck_shed();

@@ -199,6 +199,7 @@ impl Shard {
                 self.transactions.unfinished(),
             ),
             ("requests about queues", self.queues.unfinished()),
+            ("jobs for the remote store", self.tiers.unfinished()),
             ("prepared transactions", self.marker_sender.unfinished()),
             ("markers and grants", self.participants.unfinished()),
             (

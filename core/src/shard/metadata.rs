@@ -29,6 +29,8 @@ pub(super) struct MetadataShard {
     pub(super) controller: Ledgers<Controller, Caller>,
     pub(super) committed: Following<Controller>,
     pub(super) publisher: Publisher,
+    /// Whether the driver has a remote store.
+    pub(super) has_store: bool,
     seed: Seed,
 }
 
@@ -41,6 +43,7 @@ impl MetadataShard {
             controller: Ledgers::new(seed.stream(Key::Ledger)),
             committed: Following::new(),
             publisher: Publisher::default(),
+            has_store: false,
             seed,
         }
     }
@@ -64,7 +67,8 @@ impl MetadataShard {
                 storage.unlink_leftovers(turn);
                 let listeners = gateway.advertised_listeners();
                 let draws = self.seed.stream(Key::Quorum);
-                self.member = Some(Member::new(turn, state, listeners, draws));
+                self.member =
+                    Some(Member::new(turn, state, listeners, draws).with_store(self.has_store));
             }
             Some(Step::Halt(reason)) => storage.fail(turn, reason),
             None => {}
@@ -147,6 +151,7 @@ impl MetadataShard {
                 None => break,
             }
         }
+        self.commit_tiers(turn, storage);
         if self.member.as_ref().is_some_and(Member::has_unhealthy_node) {
             let snapshot = self.controller.snapshot_for_journal(turn, METADATA);
             self.append_snapshot(turn, storage, snapshot);
@@ -155,6 +160,22 @@ impl MetadataShard {
         let responses = self.member.as_mut().map(|it| it.published(turn, published));
         for (caller, response) in responses.into_iter().flatten() {
             self.publisher.answer(turn, caller, published, response);
+        }
+    }
+
+    /// Decides the leaders' proposals of pointers. They free disks, so they may use a part of the journal's reserve.
+    fn commit_tiers(&mut self, turn: &mut Turn, storage: &mut Storage) {
+        while let (Some(member), Some(image)) = (&mut self.member, self.controller.hard(METADATA)) {
+            let commits = member.tier_commits();
+            let space = (commits.len() > 0)
+                .then(|| storage.pointer_space())
+                .flatten();
+            match space.map(|it| commits.next_records(turn, image, it)) {
+                Some(records) if !records.is_empty() => {
+                    self.command(turn, storage, None, Command::Append(records))
+                }
+                _ => break,
+            }
         }
     }
 

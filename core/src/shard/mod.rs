@@ -19,6 +19,7 @@ mod requests;
 mod settle;
 #[cfg(all(test, feature = "work", feature = "planted"))]
 mod tests;
+mod tiers;
 mod transactions;
 
 pub use crate::broker::{LOCAL_STORE, OTHER_VOTERS, standalone_local_store};
@@ -44,6 +45,7 @@ use crate::requests::{Requester, Requests, Unverified};
 use crate::seed::{Key, Seed};
 use crate::share::Queues;
 use crate::storage::Storage;
+use crate::tier::Tiers;
 use crate::time::{Instant, Now};
 use crate::transaction::{MarkerSender, Participants, TransactionCoordinator};
 
@@ -69,6 +71,7 @@ pub struct Shard {
     marker_sender: MarkerSender,
     participants: Participants<Unverified>,
     queues: Queues,
+    tiers: Tiers,
     replication: Replication,
     lease: Instant,
     metadata: MetadataShard,
@@ -123,6 +126,7 @@ impl Shard {
             marker_sender: MarkerSender::default(),
             participants: Participants::new(),
             queues: Queues::new(seed.stream_of_queues(), now.mono),
+            tiers: Tiers::new(seed.stream_of_tiers()),
             stopping: Stopping::default(),
             replication: Replication::default(),
             lease: Instant(0),

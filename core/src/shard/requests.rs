@@ -11,8 +11,9 @@ use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::principal::Identity;
 use crate::quorum::lease;
-use crate::requests::{AwaitsMetadata, Batch, Blocked, Requester, Requests, shed_error};
+use crate::requests::{AwaitsMetadata, Batch, Blocked, Deletion, Requester, Requests, shed_error};
 use crate::storage::Storage;
+use crate::storage::TierUpdate;
 use crate::time::Now;
 use crate::transaction::check_abort;
 use crate::work::WorkResult;
@@ -103,6 +104,11 @@ impl Shard {
                 self.queues.receive(turn, storage, caller, worker, request)
             }
             Internal::Acquired(bytes) => self.gateway.share_acquired(caller.token, bytes),
+            Internal::CommitTier(commits) => {
+                if let Some(member) = &mut self.metadata.member {
+                    member.commit_tiers(turn, commits)
+                }
+            }
             Internal::ReadUntil(parts, until) => {
                 self.requests.begin_until(caller, conn, parts, until)
             }
@@ -337,9 +343,16 @@ impl Shard {
                 if replica.is_some_and(|it| self.requests.parks_delete(at, offset, it)) {
                     return;
                 }
-                if let Some((start, waiter)) = self.requests.delete(turn, at, id, offset, replica) {
-                    self.storage
-                        .stage_log_start(id, start, waiter.map(|it| (it.request, it.slot)));
+                match self.requests.delete(turn, at, id, offset, replica) {
+                    Some(Deletion::InArchive(start)) => {
+                        self.storage
+                            .apply_tier_update(turn.now.mono, id, TierUpdate::Start(start))
+                    }
+                    Some(Deletion::InLog(start, waiter)) => {
+                        let waiter = waiter.map(|it| (it.request, it.slot));
+                        self.storage.stage_log_start(id, start, waiter)
+                    }
+                    None => {}
                 }
             }
         }

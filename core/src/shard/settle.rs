@@ -42,6 +42,7 @@ impl Shard {
         }
         self.step_transactions(now, out);
         self.step_queues(now, out);
+        self.step_tiers(now, out);
         self.step_cluster(now, out);
         self.resume_blocked(now, out);
         self.run_pending(now, 0, out);
@@ -99,6 +100,8 @@ impl Shard {
             self.deadline(&self.transactions),
             self.next_datagram_at(),
             self.queues.next_deadline(),
+            self.tiers.next_deadline(),
+            self.requests.remote_deadline(),
             member.and_then(|it| it.next_deadline()),
             self.replication.next_deadline(),
         ];

@@ -22,7 +22,7 @@ impl Queues {
         let bounds = wanted.iter().map(|it| match storage.replica(it.id) {
             Some(replica) if replica.leader_epoch() >= 0 => LogBounds {
                 id: it.id,
-                start: replica.log().start(),
+                start: replica.start(),
                 high_watermark: replica.high_watermark(),
             },
             _ => *it,

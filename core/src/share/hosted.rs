@@ -260,7 +260,8 @@ impl Hosted {
     ) {
         self.refresh_config(turn, key, now);
         if let Some(queue) = self.queue_mut() {
-            report.deleted += queue.skip(0..replica.log().start());
+            let start = planted!(replica.log(), QueueSkipsToLogStart => replica.log().start(), else replica.start());
+            report.deleted += queue.skip(0..start);
         }
     }
 

@@ -144,7 +144,7 @@ impl Queues {
         for (offsets, kind) in &all {
             self.applied.insert(sender(*kind), offsets);
         }
-        let start = replica.log().start();
+        let start = replica.start();
         if planted!(turn, AckBelowStartFinishesLater)
             && all
                 .iter()

@@ -65,7 +65,7 @@ impl Storage {
         let is_unwritable = self.is_too_much_to_carry(turn, id, records.len());
         let replica = self.replicas.get_mut(&id)?;
         let commit_error = cannot_commit(replica);
-        let leads_others = replica.leads_others();
+        let (leads_others, start) = (replica.leads_others(), replica.start());
         let log = replica.log_mut();
         let validated = validated.unwrap_or_else(|| log.validate(records, turn.now.wall_ms));
         let validated =
@@ -77,7 +77,7 @@ impl Storage {
                     {
                         log.refuse(&header);
                     }
-                    return Some(AppendOutcome::Refused(error, log.start()));
+                    return Some(AppendOutcome::Refused(error, start));
                 }
             };
         if planted!(turn, ProducerStateBeforeAppend) && !has_space {
@@ -193,14 +193,14 @@ impl Storage {
         let replica = self.replicas.get_mut(&id)?;
         let appended = match replica.append(records, validated, turn.now.wall_ms) {
             Ok(appended) => appended,
-            Err(error) => return Some(AppendOutcome::Refused(error, replica.log().start())),
+            Err(error) => return Some(AppendOutcome::Refused(error, replica.start())),
         };
         let outcome = Appended {
             base_offset: appended.base_offset,
             leader_epoch: replica.leader_epoch(),
             next_offset: appended.next_offset,
             log_append_time_ms: appended.log_append_time_ms,
-            log_start: replica.log().start(),
+            log_start: replica.start(),
             visible: replica.high_watermark() >= appended.next_offset
                 || (appended.frames.is_none() && planted!(turn, AckDuplicateBeforeSync)),
             fresh: appended.frames.is_some(),

@@ -207,6 +207,9 @@ impl Storage {
     /// Moves the log start to a committed offset once its frame is durable. `requester` then gets a
     /// [`Released::Start`](super::Released::Start).
     pub fn stage_log_start(&mut self, id: PartitionId, offset: i64, requester: Option<Requester>) {
+        // A follower adopts what its leader has chosen, perhaps under a newer pointer.
+        let leader = self.replica(id).filter(|it| it.leader_epoch() >= 0);
+        let offset = offset.min(leader.map_or(offset, Replica::log_start_max));
         self.stage_record(id, Change::LogStart(offset, requester), |log| {
             log.start_staged(offset);
             Some(JournalRecord::LogStart(offset))

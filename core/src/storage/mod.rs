@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `append.rs`, `changes.rs` | produced batches; role changes, truncation and the log start |
 //! | `misdirected.rs` | batches that came while another broker led |
+//! | `tiering/` | what tiered topics need from storage |
 //! | `replicas/` | the hosted replicas, which follow the metadata |
 //! | `journal/` | the journal's file, blocks, flushes and recovery |
 //! | `write_behind/` | jobs that write tails into segments |
@@ -36,6 +37,7 @@ mod repair;
 mod replicas;
 mod replication;
 mod reshard;
+mod tiering;
 mod write_behind;
 
 #[doc(hidden)]
@@ -45,6 +47,7 @@ pub(crate) use repair::piece_bytes;
 pub use replicas::Released;
 pub(crate) use replication::{FetchedBatches, ReplicaUpdate, Stall};
 pub use reshard::shards_to_run;
+pub(crate) use tiering::TierUpdate;
 
 use std::ops::Bound;
 
@@ -60,6 +63,7 @@ use repair::Scrubber;
 use replicas::Replicas;
 use replication::Backlog;
 use reshard::Reshard;
+use tiering::Tiered;
 use write_behind::WriteBehind;
 
 use crate::config::Config;
@@ -93,6 +97,7 @@ pub struct Storage {
     backlog: Backlog,
     misdirected: Misdirected,
     reshard: Reshard,
+    tiered: Tiered,
 }
 
 impl Storage {
@@ -113,6 +118,7 @@ impl Storage {
             backlog: Backlog::default(),
             misdirected: Misdirected::default(),
             reshard: Reshard::default(),
+            tiered: Tiered::default(),
         }
     }
 
@@ -248,6 +254,7 @@ impl Storage {
         self.send_outgoing(turn);
         self.remove_files(turn);
         self.host_returning(turn);
+        self.restart_leaders(turn);
         self.stage_creates();
         self.journal.set_waited_for(waited_for);
         self.replicas.enforce_limits(turn);
@@ -260,7 +267,7 @@ impl Storage {
 
     /// When the shard needs a turn even without input.
     pub fn next_deadline(&self, has_metadata: bool) -> Option<Instant> {
-        let at_once = self.cleanup.is_scanning() || self.has_changed();
+        let at_once = self.cleanup.is_scanning() || self.has_changed() || self.has_tier_news();
         let retains = self.is_ready() && !self.replicas.is_empty();
         let removes = self.is_ready() && !self.lifecycle.is_stopping();
         let deadlines = [
@@ -355,6 +362,7 @@ impl Storage {
             backlog: _,
             misdirected: _,
             reshard,
+            tiered,
         } = self;
         // The scrubber also reads on an idle shard.
         let at_disk = ops.len() - usize::from(scrubber.is_at_disk());
@@ -362,7 +370,7 @@ impl Storage {
             ("disk operations", at_disk + write_behind.awaiting_sync()),
             (
                 "frames for the journal",
-                journal.unfinished() + replicas.uncreated(),
+                journal.unfinished() + replicas.uncreated() + tiered.restarting.len(),
             ),
             ("manifests owed", checkpoints.pending()),
             ("moves", reshard.pending()),

@@ -33,6 +33,7 @@ pub fn all() -> Vec<Options> {
         .chain(found_by(Finder::ClusterClients, true))
         .chain(found_by(Finder::TransactionSeeds, false))
         .chain(found_by(Finder::QueueSeeds, false))
+        .chain(found_by(Finder::TieringSeeds, false))
         .collect()
 }
 
@@ -44,6 +45,7 @@ pub fn seeds(bug: u16) -> Vec<u64> {
         let features = [
             (Finder::TransactionSeeds, "transactions"),
             (Finder::QueueSeeds, "queues"),
+            (Finder::TieringSeeds, "tiering"),
         ];
         let mut needed = features
             .iter()

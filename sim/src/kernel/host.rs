@@ -2,12 +2,14 @@
 
 use seedlog_core::api::{FetchRequest, FetchResponse};
 use seedlog_core::contract::peer::Datagram;
-use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
+use seedlog_core::contract::{
+    CloseReason, Effects, Halt, Input, Note, RemoteOpId, RemoteRequest, TierEvent,
+};
 use seedlog_core::disk::{DiskRequest, DiskResult};
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 use seedlog_core::time::Now;
 
-use super::machine::{Event, Machine};
+use super::machine::{Event, Machine, Thread};
 use super::trace::Trace;
 use crate::choices::Choices;
 use crate::draws::Draws;
@@ -82,6 +84,13 @@ pub trait Host: Sized {
     /// Called at the end of a shard's turn.
     fn turned(&mut self, shard: usize);
     fn send_to_peer(&mut self, datagram: &Datagram);
+    /// Starts an operation on the remote store. Only a machine that has one calls this.
+    fn send_to_store(&mut self, _shard: usize, _op: RemoteOpId, _request: RemoteRequest) {}
+    /// The longest time that a healthy store takes to serve this offset; 0 if a disk has it.
+    fn remote_read_us(&self, _id: PartitionId, _offset: i64) -> u64 {
+        0
+    }
+    fn noted_tier_event(&mut self, _shard: usize, _event: &TierEvent) {}
     fn noted(&mut self, shard: usize, note: &Note);
     fn closed(&mut self, shard: usize, conn: ConnId, why: CloseReason);
     /// Called when the broker's codec refuses a client's bytes.
@@ -110,13 +119,17 @@ pub trait Host: Sized {
 
 /// Queues an input for a shard, and schedules a turn unless one is already scheduled.
 pub fn queue_input(host: &mut impl Host, shard: usize, input: Input) {
+    wake(host, shard, |thread| thread.inbox.push_back(input));
+}
+
+pub(super) fn wake(host: &mut impl Host, shard: usize, give: impl FnOnce(&mut Thread)) {
     let Parts { machine, draws, .. } = host.parts();
     let life = machine.life;
     let delay_us = draws.of("wake", machine.key(shard)).below(200);
     let Some(thread) = machine.threads.get_mut(shard) else {
         return;
     };
-    thread.inbox.push_back(input);
+    give(thread);
     if !std::mem::replace(&mut thread.is_scheduled, true) {
         host.schedule(host.now_us() + delay_us, Event::Turn { life, shard });
     }

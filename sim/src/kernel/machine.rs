@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use seedlog_core::config::ClientListener;
-use seedlog_core::contract::{Input, LoginJob};
+use seedlog_core::contract::{Input, LoginJob, RemoteConfig, RemoteOpId, RemoteResult};
 use seedlog_core::disk::{DiskOp, DiskRequest};
 use seedlog_core::ids::{ConnId, NodeId};
 use seedlog_core::partition::Replica;
@@ -57,6 +57,12 @@ pub enum Event {
         shard: usize,
         job: LoginJob,
     },
+    Remote {
+        life: u64,
+        shard: usize,
+        op: RemoteOpId,
+        result: RemoteResult,
+    },
     Link(ConnId, LinkEvent),
 }
 
@@ -64,6 +70,7 @@ pub enum Event {
 #[derive(Clone, Debug, Default)]
 pub struct Thread {
     pub inbox: VecDeque<Input>,
+    pub remote_results: Vec<(RemoteOpId, RemoteResult)>,
     /// Whether a turn is in the event queue.
     pub is_scheduled: bool,
     /// The time at which the shard's timer fires. Any other timer event in the queue is ignored.
@@ -96,6 +103,8 @@ pub struct Machine {
     pub disk: SimDisk,
     /// The broker's named listeners. Without any, the broker has one listener that needs no login.
     pub listeners: Vec<ClientListener>,
+    /// The config of tiered storage, if the broker has a remote store.
+    pub remote: Option<RemoteConfig>,
     /// The longest time that a healthy disk takes for an operation.
     pub disk_us: u64,
     /// The incarnation number, which rises when a process starts and when it ends.

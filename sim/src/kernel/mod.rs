@@ -20,6 +20,7 @@ mod pending;
 mod process;
 mod prompt;
 pub mod queue;
+mod remote;
 mod rest;
 mod rows;
 mod sockets;

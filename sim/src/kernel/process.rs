@@ -12,7 +12,7 @@ use super::host::{Host, Parts};
 use super::machine::{Event, LinkEvent, Machine};
 use super::sockets::Sockets;
 use super::trace::{Actor, Kind, short};
-use super::{logins, rows};
+use super::{logins, remote, rows};
 use crate::choices::Choices;
 use crate::draws::Draws;
 
@@ -54,8 +54,11 @@ pub fn start(host: &mut impl Host, seed: u64, configs: Vec<Config>) {
     for (shard, config) in configs.into_iter().enumerate() {
         let mut out = Effects::default();
         let listeners = host.machine().listeners.clone();
-        let booted =
+        let mut booted =
             Shard::boot_with_listeners(config, listeners, seeds.seed(), host.now(), &mut out);
+        if let Some(config) = host.machine().remote {
+            booted.attach_store(config);
+        }
         host.parts().machine.shards.push(booted);
         carry_out(host, shard, out);
     }
@@ -105,6 +108,12 @@ pub fn take(host: &mut impl Host, event: Event) {
             let result = logins::run(job.check);
             host.deliver(shard, Input::Login { conn, result });
         }
+        Event::Remote {
+            life,
+            shard,
+            op,
+            result,
+        } if life == present => remote::deliver(host, shard, op, result),
         _ => {}
     }
 }
@@ -129,14 +138,19 @@ pub fn turn(host: &mut impl Host, shard: usize) {
     if paused_until > now_us {
         return host.schedule(paused_until, Event::Turn { life, shard });
     }
-    let had_no_input = thread.inbox.is_empty();
+    let had_no_input = thread.inbox.is_empty() && thread.remote_results.is_empty();
     let was_stalled = machine.shards[shard].waits_for_room();
     let out = handle_inputs(host, shard);
     if !was_stalled && host.machine().shards[shard].waits_for_room() {
         host.count("ring-stalled");
     }
     check(host, shard, &out);
-    schedule_next(host, shard, had_no_input && out == Effects::default());
+    let uses_store = remote::carry_out(host, shard);
+    schedule_next(
+        host,
+        shard,
+        had_no_input && !uses_store && out == Effects::default(),
+    );
     let is_silent = out.replies.is_empty() && out.neighbours.is_empty();
     if is_silent && out.notes.contains(&Note::DuplicateSequence) {
         host.count("parked-duplicate");
@@ -177,6 +191,7 @@ fn handle_inputs(host: &mut impl Host, index: usize) -> Effects {
         machine.shards[index].handle(now, input, &mut out);
         machine.inputs += 1;
     }
+    remote::handle_results(host, index, now);
     host.parts().machine.shards[index].settle(now, &mut out);
     out
 }

@@ -251,7 +251,9 @@ pub fn check(host: &mut impl Host, shard: usize, conn: ConnId, call: CallId, res
             host.count("woken-for-enough");
         }
     }
-    let late_us = (now_us - since).saturating_sub(stood_us);
+    let offsets = requested_offsets(&request, response);
+    let remote_us: u64 = offsets.map(|(id, it)| host.remote_read_us(id, it)).sum();
+    let late_us = (now_us - since).saturating_sub(stood_us + remote_us);
     if late_us > WITHIN_OPERATIONS * host.machine().disk_us {
         let text = format!(
             "a Fetch is answered {} ms after it could be: {}",

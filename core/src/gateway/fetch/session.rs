@@ -219,7 +219,7 @@ impl FetchSession {
         request: &mut FetchRequest,
     ) {
         let routing = Routing {
-            metadata: turn.image.offset(),
+            metadata: turn.image.changed_at(),
             has_lease: turn.has_lease(),
             isolation: request.isolation,
             replica_ids: [request.replica_id, request.replica_state.replica_id],
@@ -314,7 +314,9 @@ impl FetchSession {
         let reported = is_ok.then_some((topic, watermark, start));
         let is_new = std::mem::replace(&mut cached.reported, reported) != reported;
         let is_repeated = !is_ok || part.redirects() || !part.records.is_empty();
-        if !part.records.is_empty() && !planted!(turn, SessionDoesNotRotate) {
+        // A read that fails has taken its share of the fetch's limit too.
+        let had_turn = !part.records.is_empty() || part.error == ErrorCode::KafkaStorageError;
+        if had_turn && !planted!(turn, SessionDoesNotRotate) {
             if let Some(cached) = self.partitions.remove(&rank) {
                 self.push_due(cached);
             }

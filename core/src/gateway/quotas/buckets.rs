@@ -51,7 +51,7 @@ impl ClientQuotas {
         kind: QuotaKind,
     ) -> Option<Arc<QuotaBucket>> {
         let security: &Security = turn.image.security();
-        let offset = turn.image.offset();
+        let offset = turn.image.changed_at();
         if security.quotas().all().is_empty() || *principal == Principal::BROKER {
             return None;
         }

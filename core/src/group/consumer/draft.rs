@@ -178,7 +178,7 @@ impl<'a> Draft<'a> {
         let image = step.image();
         let changed = std::mem::take(&mut self.changed);
         let resolved = self.subscribed.resolve(step, &self.group);
-        if changed || self.subscribed.checked != Some((image.offset(), self.group.epoch())) {
+        if changed || self.subscribed.checked != Some((image.changed_at(), self.group.epoch())) {
             let before = self.group.epoch.unwrap_or_default();
             let topics_hash = if resolved && !planted!(step, NewPartitionsKeepGroupEpoch) {
                 self.subscribed.hash(step, &self.group)
@@ -190,7 +190,7 @@ impl<'a> Draft<'a> {
                 self.write(step, Change::Epoch(Some(EpochValue { epoch, topics_hash })));
                 step.report_rebalance(epoch);
             }
-            self.subscribed.checked = Some((image.offset(), self.group.epoch()));
+            self.subscribed.checked = Some((image.changed_at(), self.group.epoch()));
         }
         let may = resolved && self.subscribed.assigns_at <= step.context.now;
         if self.group.target_epoch() < self.group.epoch() && (may || self.group.members.is_empty())

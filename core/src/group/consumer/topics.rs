@@ -59,7 +59,7 @@ struct Matches {
 impl Matches {
     /// Continues the search while `work` is left. Returns true if the search is complete.
     fn continue_search(&mut self, image: &Image, pattern: &str, work: &mut usize) -> bool {
-        let fresh = (BTreeSet::new(), image.offset(), String::new());
+        let fresh = (BTreeSet::new(), image.changed_at(), String::new());
         let (mut found, offset, mut last) = self.search.take().unwrap_or(fresh);
         let compiled = compile(pattern);
         *work = work.saturating_sub(WORK_MAX / 64 * (1 + pattern.len() / 512));
@@ -100,7 +100,7 @@ impl Subscribed {
         for pattern in group.patterns.keys() {
             let known = self.patterns.get(pattern).and_then(|it| it.known.as_ref());
             if known.is_some_and(|(_, offset)| {
-                *offset == image.offset() || planted!(step, RegexMatchedOnce)
+                *offset == image.changed_at() || planted!(step, RegexMatchedOnce)
             }) {
                 continue;
             }

@@ -156,9 +156,9 @@ impl Members<'_> {
     fn update(&mut self, step: &mut Step, changed: Option<(&str, &ShareMember)>) {
         let image = step.image();
         let mut stored = self.group.epoch.unwrap_or_default();
-        let checked = self.assignment.checked.replace(image.offset());
+        let checked = self.assignment.checked.replace(image.changed_at());
         if changed.is_none()
-            && checked == Some(image.offset())
+            && checked == Some(image.changed_at())
             && self.assignment.epoch == stored.epoch
         {
             return;

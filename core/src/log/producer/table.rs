@@ -4,8 +4,10 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
+
 use crate::api::ActiveProducer;
-use crate::batch::BatchHeader;
+use crate::batch::{BatchHeader, BatchSpec, build_empty};
 use crate::error_code::ErrorCode;
 use crate::format::producer::{Producer, RememberedBatch};
 use crate::limits::PRODUCERS_MAX;
@@ -138,6 +140,36 @@ impl Producers {
         }));
         all.sort_by_key(|it| it.producer_id);
         all
+    }
+
+    /// An upper bound of the number of remembered batches.
+    pub(crate) fn batches_max(&self) -> usize {
+        (self.table.len() + self.recent.len()) * super::PRODUCER_WINDOW
+    }
+
+    /// Empty batches that give another replica the newest `most` remembered batches below `offset`, oldest first.
+    pub(crate) fn batches_below(&self, offset: i64, most: usize) -> Vec<Bytes> {
+        let older = self
+            .table
+            .iter()
+            .filter(|(id, _)| !self.recent.contains_key(id));
+        let all = older
+            .chain(&self.recent)
+            .flat_map(|(id, it)| it.window().iter().map(move |batch| (*id, it, batch)));
+        let is_below =
+            |it: &RememberedBatch| it.last_offset_delta >= 0 && it.next_offset() <= offset;
+        let mut all = Vec::from_iter(all.filter(|(.., batch)| is_below(batch)));
+        all.sort_unstable_by_key(|(.., batch)| batch.base_offset);
+        let newest = all[all.len().saturating_sub(most)..].iter();
+        Vec::from_iter(newest.map(|(id, producer, batch)| {
+            let spec = BatchSpec {
+                timestamp: -1,
+                producer_id: *id,
+                producer_epoch: producer.epoch(),
+                base_sequence: batch.first_sequence,
+            };
+            build_empty(spec, batch.base_offset, batch.last_offset_delta)
+        }))
     }
 
     pub(super) fn get(&self, id: i64) -> Option<&Producer> {

@@ -33,11 +33,17 @@ impl Requests {
             ReadFor::Fetch(fetch) | ReadFor::Aborted(fetch, _) => {
                 self.fail_fetch(turn, fetch, pending.id, code)
             }
-            ReadFor::Time(lookup) => self.fail_lookup(turn, lookup, code),
+            ReadFor::Time(lookup) => self.end_lookup(turn, lookup, code),
         }
     }
 
-    fn fail_fetch(&mut self, turn: &mut Turn, fetch: FetchRead, id: PartitionId, code: ErrorCode) {
+    pub(super) fn fail_fetch(
+        &mut self,
+        turn: &mut Turn,
+        fetch: FetchRead,
+        id: PartitionId,
+        code: ErrorCode,
+    ) {
         let part = PartitionFetched::failed(id.index as i32, code);
         self.done(turn, fetch.at, PartitionResult::Fetched(part));
     }
@@ -51,11 +57,11 @@ impl Requests {
         let file = pending.read.file().clone();
         let range = pending.read.range(1);
         match pending.purpose {
-            // Retention may have removed the file meanwhile. Then the offset is out of range, and nothing is damaged.
+            // Retention may have removed the file meanwhile. Then nothing is damaged.
             ReadFor::Fetch(fetch) | ReadFor::Aborted(fetch, _)
                 if fetch.offset < replica.log().start() =>
             {
-                self.read_failed(turn, pending, ErrorCode::OffsetOutOfRange)
+                self.plan_fetch(turn, fetch, fetch.offset, replica)
             }
             // Compaction may have replaced the file.
             ReadFor::Fetch(_) | ReadFor::Aborted(..)
@@ -143,10 +149,12 @@ impl Requests {
         let range = pending.read.range(good.len());
         match pending.purpose {
             _ if good.is_empty() => return self.faulty(turn, pending, replica),
-            ReadFor::Fetch(FetchRead { offset, .. })
-                if offset < log.start() && !planted!(turn, AnswerReadBelowLogStart) =>
+            ReadFor::Fetch(fetch)
+                if (fetch.offset < replica.start()
+                    || replica.is_remote(fetch.offset.max(range.from)))
+                    && !planted!(turn, AnswerReadBelowLogStart) =>
             {
-                self.read_failed(turn, pending, ErrorCode::OffsetOutOfRange)
+                self.plan_fetch(turn, fetch, fetch.offset.max(range.from), replica)
             }
             // The markers of a replaced segment's batches may be gone by now.
             ReadFor::Fetch(fetch)
@@ -202,8 +210,27 @@ impl Requests {
     }
 
     /// Serves a fetch from memory or starts its next read. It has only empty batches before `reached`.
-    fn plan_fetch(&mut self, turn: &mut Turn, fetch: FetchRead, reached: i64, replica: &Replica) {
+    pub(super) fn plan_fetch(
+        &mut self,
+        turn: &mut Turn,
+        fetch: FetchRead,
+        reached: i64,
+        replica: &Replica,
+    ) {
         let log = replica.log();
+        if fetch.offset < replica.start() {
+            return self.fail_fetch(turn, fetch, log.id(), ErrorCode::OffsetOutOfRange);
+        }
+        if replica.is_remote(reached) && fetch.limit == 0 && !fetch.whole {
+            return self.finish_fetch(
+                turn,
+                fetch,
+                log,
+                fetched(replica, Vec::new(), true, fetch.by),
+            );
+        } else if replica.is_remote(reached) {
+            return self.fetch_remote(turn, log.id(), fetch, reached);
+        }
         let visible = fetch.isolation.visible(replica).until(fetch.until);
         let visible = planted!(turn, ColdReadEndsAtWatermark => replica.committed(), else visible);
         let from = visible.skip_empty(reached);

@@ -23,7 +23,7 @@ pub fn fetched(
         error: ErrorCode::None,
         high_watermark: replica.high_watermark(),
         last_stable_offset: replica.last_stable_offset(),
-        log_start_offset: replica.log().start(),
+        log_start_offset: replica.start(),
         records,
         ..PartitionFetched::default()
     };
@@ -54,7 +54,7 @@ fn redirect(
             [-1, it.leader_epoch].contains(&epoch)
                 && (it.isr.contains(&me) || turn.image.stopping(me).is_some())
         });
-        let has_offset = (log.start()..=log.end()).contains(&fetch.fetch_offset);
+        let has_offset = (replica.local_start()..=log.end()).contains(&fetch.fetch_offset);
         return (is_current && has_offset)
             .then_some(None)
             .ok_or(ErrorCode::NotLeaderOrFollower);
@@ -63,7 +63,7 @@ fn redirect(
     let diverging = replica.diverging(fetch.last_fetched_epoch, fetch.fetch_offset)?;
     let follower = fetch.follower.filter(|it| {
         *it != turn.config.node
-            && (log.start()..=replica.high_watermark()).contains(&fetch.fetch_offset)
+            && (replica.local_start()..=replica.high_watermark()).contains(&fetch.fetch_offset)
     });
     Ok((diverging.is_some() || follower.is_some()).then(|| {
         let mut part = fetched(replica, Vec::new(), false, Limit::Request);
@@ -104,6 +104,11 @@ impl Requests {
             isolation: pending.isolation,
         };
         let log = replica.log();
+        if replica.has_pointer() && fetch.fetch_offset < replica.local_start() {
+            pending.budget = pending.budget.saturating_sub(limit);
+            pending.served = true;
+            return self.plan_fetch(turn, wanted, fetch.fetch_offset, replica);
+        }
         let visible = pending.isolation.visible(replica).until(pending.until);
         let from = visible.skip_empty(fetch.fetch_offset);
         match visible.read(from, limit, whole) {

@@ -32,7 +32,7 @@ struct Bounds {
 impl Bounds {
     fn of(replica: &Replica) -> Bounds {
         Bounds {
-            start: replica.log().start(),
+            start: replica.start(),
             watermark: replica.watermark(),
         }
     }
@@ -127,8 +127,8 @@ impl FetchSessions {
                 session.update(rank, id, fetch);
             }
         }
-        if session.metadata != turn.image.offset() || !turn.has_lease() {
-            session.metadata = turn.image.offset();
+        if session.metadata != turn.image.changed_at() || !turn.has_lease() {
+            session.metadata = turn.image.changed_at();
             session.invalidate();
         }
         let isolation = Isolation::of(request);

@@ -9,6 +9,15 @@ use crate::partition::Replica;
 use crate::requests::Requests;
 use crate::turn::Turn;
 
+/// The next step of a DeleteRecords.
+#[derive(Clone, Copy, Debug)]
+pub enum Deletion {
+    /// The leader commits this start for the partition's archive. The part is parked until then.
+    InArchive(i64),
+    /// The journal takes this log start, and this part waits for it.
+    InLog(i64, Option<PartId>),
+}
+
 impl Requests {
     pub fn size(&mut self, turn: &mut Turn, at: PartId, log: &Log) {
         let size = PartitionSize {
@@ -27,7 +36,7 @@ impl Requests {
         self.done(turn, at, PartitionResult::Producers(part));
     }
 
-    /// Responds to DeleteRecords at once, or returns the log start to journal and the part that waits for it.
+    /// Responds to DeleteRecords at once, or returns its next step.
     pub fn delete(
         &mut self,
         turn: &mut Turn,
@@ -35,7 +44,7 @@ impl Requests {
         id: PartitionId,
         offset: i64,
         replica: Option<&Replica>,
-    ) -> Option<(i64, Option<PartId>)> {
+    ) -> Option<Deletion> {
         let Some(replica) = replica else {
             self.unknown(turn, at, id, &PartitionRequest::Delete(offset));
             return None;
@@ -57,18 +66,25 @@ impl Requests {
         } else if target > replica.last_stable_offset() && target <= high_watermark {
             // The request was shed while it waited for a marker.
             (-1, ErrorCode::OffsetNotAvailable)
+        } else if replica.tiering().is_some()
+            && target > replica.archived().map_or(0, |(start, _)| start)
+        {
+            if self.park_delete(at, id, target) {
+                return Some(Deletion::InArchive(target));
+            }
+            (-1, ErrorCode::RequestTimedOut)
         } else if target <= log.start() && !replica.leads_others() {
-            (log.start(), ErrorCode::None)
+            (replica.start().min(log.start()), ErrorCode::None)
         } else if planted!(turn, DeleteRecordsBeforeSync) {
             (target, ErrorCode::None)
         } else {
-            return Some((target, Some(at)));
+            return Some(Deletion::InLog(target, Some(at)));
         };
         self.done(
             turn,
             at,
             PartitionResult::Deleted(id.index as i32, start, error),
         );
-        (start > log.start()).then_some((start, None))
+        (start > log.start()).then_some(Deletion::InLog(start, None))
     }
 }

@@ -15,12 +15,16 @@ impl Requests {
             -1 => replica.high_watermark(),
             offset => offset,
         };
-        let waits = replica.leader_epoch() >= 0
+        replica.leader_epoch() >= 0
             && (replica.last_stable_offset() + 1..=replica.high_watermark()).contains(&offset)
-            && self.pending.get(&at.request).is_some_and(|it| !it.is_shed);
+            && self.park_delete(at, replica.log().id(), offset)
+    }
+
+    /// Parks the part until the partition changes, unless its request is shed. Returns whether it has.
+    pub(super) fn park_delete(&mut self, at: PartId, id: PartitionId, start: i64) -> bool {
+        let waits = self.pending.get(&at.request).is_some_and(|it| !it.is_shed);
         if waits {
-            let parked = self.parked_deletes.entry(replica.log().id()).or_default();
-            parked.push((at, offset));
+            self.parked_deletes.entry(id).or_default().push((at, start));
         }
         waits
     }

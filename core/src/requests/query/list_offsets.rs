@@ -1,6 +1,6 @@
 //! Answers ListOffsets for one partition: its start, its end, or the first record at a timestamp.
 
-use super::lookups::{Lookup, SearchJob};
+use super::lookups::{FoundRecord, Lookup, SearchJob};
 use crate::api::{PartitionOffset, PartitionOffsetQuery};
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
@@ -21,6 +21,39 @@ fn offset_part(index: i32, offset: i64, timestamp: i64, leader_epoch: i32) -> Pa
         offset,
         leader_epoch,
     })
+}
+
+/// Answers for the log start (-2), the start of this broker's disk (-4), the last offset in the remote store (-5), and the
+/// first that is not uploaded (-6).
+fn boundary(
+    turn: &Turn,
+    replica: &Replica,
+    query: PartitionOffsetQuery,
+    leader_epoch: i32,
+) -> PartitionResult {
+    let pointer = turn.image.archives().pointer(replica.log().id());
+    let offset = match (query.timestamp, pointer) {
+        (-2, _) => replica.start(),
+        (-4, _) => replica.local_start(),
+        (-5, Some(it)) if !it.is_empty() => {
+            return offset_part(query.index, it.end - 1, -1, it.end_epoch);
+        }
+        (-6, Some(it)) => it.end,
+        _ => return PartitionResult::Offset(PartitionOffset::none(query.index, ErrorCode::None)),
+    };
+    let epochs = replica.log().epochs();
+    let holding = epochs
+        .iter()
+        .rfind(|(_, first)| *first <= offset)
+        .or(epochs.first());
+    // A replica forgets the epochs below its log start.
+    let epoch = if replica.is_remote(offset) {
+        -1
+    } else {
+        holding.map_or(leader_epoch, |(epoch, _)| *epoch)
+    };
+    let epoch = planted!(turn, EarliestOffsetCurrentEpoch => replica.leader_epoch(), else epoch);
+    offset_part(query.index, offset, -1, epoch)
 }
 
 impl Requests {
@@ -58,17 +91,10 @@ impl Requests {
                 let end = self.isolation(at).visible(replica).end();
                 Err(found(end, replica.leader_epoch()))
             }
-            (None, -2 | -4) => {
-                let oldest = replica.log().epochs().first();
-                let epoch = oldest.map_or(leader_epoch, |(epoch, _)| *epoch);
-                let epoch = planted!(turn, EarliestOffsetCurrentEpoch => replica.leader_epoch(), else epoch);
-                Err(found(replica.log().start(), epoch))
-            }
+            (None, -2 | -6..=-4) => Err(boundary(turn, replica, query, leader_epoch)),
             // The record with the max timestamp (KIP-734).
             (None, -3) => Ok(0),
             (None, time) if time >= 0 => Ok(time),
-            // There is no tiered storage, so both of these offsets are absent.
-            (None, -5 | -6) => Err(failed(ErrorCode::None)),
             (None, _) => Err(failed(ErrorCode::UnsupportedVersion)),
         };
         match timestamp {
@@ -85,9 +111,11 @@ impl Requests {
                 at,
                 id: replica.log().id(),
                 timestamp,
-                from: replica.log().start(),
+                from: replica.start(),
                 max_timestamp: query.timestamp == -3,
                 weight: Weight::Light,
+                is_remote: false,
+                best: None,
             }),
         }
     }
@@ -123,8 +151,15 @@ impl Requests {
                 let none = PartitionOffset::none(lookup.id.index as i32, code);
                 return self.done(turn, lookup.at, PartitionResult::Offset(none));
             }
-            return self.fail_lookup(turn, lookup, code);
+            return self.end_lookup(turn, lookup, code);
         };
+        if replica.has_pointer() {
+            lookup.from = lookup.from.max(replica.start());
+            lookup.is_remote = replica.is_remote(lookup.from);
+            if lookup.is_remote {
+                return self.look_up_remote(turn, lookup);
+            }
+        }
         let place = if lookup.max_timestamp {
             let (place, at_least) = replica.committed().locate_max_timestamp(&mut lookup.from);
             lookup.timestamp = at_least;
@@ -152,7 +187,7 @@ impl Requests {
         place: TimeLookup,
     ) {
         let TimeLookup::Inside(header, records) = place else {
-            return self.fail_lookup(turn, lookup, ErrorCode::None);
+            return self.end_lookup(turn, lookup, ErrorCode::None);
         };
         let id = WorkId(self.next_work);
         self.next_work += 1;
@@ -207,28 +242,44 @@ impl Requests {
         let isolation = self.isolation(lookup.at);
         let visible_end = replica.map_or(i64::MAX, |it| isolation.visible(it).end());
         match result {
-            // As in Kafka, a read_committed search finds nothing if its record is beyond the last stable offset.
-            WorkResult::Record { offset, .. }
-                if offset >= visible_end && isolation == Isolation::ReadCommitted =>
-            {
-                self.fail_lookup(turn, lookup, ErrorCode::None)
-            }
             WorkResult::Record { offset, timestamp } => {
-                let index = lookup.id.index as i32;
-                let epoch = planted!(turn, TimestampLookupCurrentEpoch => replica.map_or(-1, Replica::leader_epoch), else pending.leader_epoch);
-                let part = offset_part(index, offset, timestamp, epoch);
-                self.finish_lookup(turn, lookup, part);
+                let leader_epoch = planted!(turn, TimestampLookupCurrentEpoch => replica.map_or(-1, Replica::leader_epoch), else pending.leader_epoch);
+                let found = FoundRecord {
+                    offset,
+                    timestamp,
+                    leader_epoch,
+                };
+                let best = lookup
+                    .best
+                    .filter(|it| it.timestamp >= timestamp)
+                    .or(Some(found));
+                if lookup.max_timestamp && lookup.is_remote {
+                    let from = pending.next;
+                    return self.continue_lookup(
+                        turn,
+                        Lookup {
+                            from,
+                            best,
+                            ..lookup
+                        },
+                        replica,
+                    );
+                }
+                // As in Kafka, a read_committed search finds nothing if its record is beyond the last stable offset.
+                let best = best
+                    .filter(|it| it.offset < visible_end || isolation != Isolation::ReadCommitted);
+                self.end_lookup(turn, Lookup { best, ..lookup }, ErrorCode::None)
             }
             // No record has the max timestamp that the header claims, so the answer is unknown.
             WorkResult::Nothing if lookup.max_timestamp && lookup.from <= pending.base => {
-                self.fail_lookup(turn, lookup, ErrorCode::InvalidRecord)
+                self.end_lookup(turn, lookup, ErrorCode::InvalidRecord)
             }
             WorkResult::Nothing => {
                 let from = pending.next;
                 self.continue_lookup(turn, Lookup { from, ..lookup }, replica);
             }
             WorkResult::TooLarge if lookup.weight == Weight::Light && is_shed() => {
-                self.fail_lookup(turn, lookup, ErrorCode::RequestTimedOut)
+                self.end_lookup(turn, lookup, ErrorCode::RequestTimedOut)
             }
             WorkResult::TooLarge if lookup.weight == Weight::Light => {
                 self.lookups.ended(&lookup);
@@ -236,22 +287,22 @@ impl Requests {
                 self.lookups.push(Lookup { weight, ..lookup });
             }
             // The batch is malformed, and a retry would not help.
-            _ => self.fail_lookup(turn, lookup, ErrorCode::InvalidRecord),
+            _ => self.end_lookup(turn, lookup, ErrorCode::InvalidRecord),
         }
     }
 
-    /// Responds with no offset: because of `code`, or without an error because no record is that recent.
-    pub(in crate::requests) fn fail_lookup(
+    /// Responds with an error, or else with the best record if there is one.
+    pub(in crate::requests) fn end_lookup(
         &mut self,
         turn: &mut Turn,
         lookup: Lookup,
         code: ErrorCode,
     ) {
-        let none = PartitionOffset::none(lookup.id.index as i32, code);
-        self.finish_lookup(turn, lookup, PartitionResult::Offset(none));
-    }
-
-    fn finish_lookup(&mut self, turn: &mut Turn, lookup: Lookup, part: PartitionResult) {
+        let index = lookup.id.index as i32;
+        let part = match lookup.best.filter(|_| code == ErrorCode::None) {
+            Some(it) => offset_part(index, it.offset, it.timestamp, it.leader_epoch),
+            None => PartitionResult::Offset(PartitionOffset::none(index, code)),
+        };
         self.lookups.ended(&lookup);
         self.done(turn, lookup.at, part);
     }

@@ -18,6 +18,18 @@ pub struct Lookup {
     pub max_timestamp: bool,
     /// Becomes heavy when a batch expands beyond the bound of a light job.
     pub weight: Weight,
+    /// The batch that is being searched comes from the archive.
+    pub is_remote: bool,
+    /// The archive's record with the largest timestamp so far. The log may have a larger one.
+    pub best: Option<FoundRecord>,
+}
+
+/// The result of a lookup.
+#[derive(Clone, Copy, Debug)]
+pub struct FoundRecord {
+    pub offset: i64,
+    pub timestamp: i64,
+    pub leader_epoch: i32,
 }
 
 /// A running search of one batch.
@@ -135,6 +147,8 @@ mod tests {
                     from: 0,
                     max_timestamp: false,
                     weight: Weight::Light,
+                    is_remote: false,
+                    best: None,
                 });
             }
         }

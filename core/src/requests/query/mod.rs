@@ -1,6 +1,6 @@
 //! Requests that return no records: offsets, leader epochs, sizes, producers and replica status.
 
-mod admin;
+pub(super) mod admin;
 mod deletes;
 mod leader_epochs;
 mod list_offsets;

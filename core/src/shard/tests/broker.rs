@@ -262,7 +262,7 @@ impl Broker {
             }
             other => panic!("{other:?}"),
         }
-        if let Some((start, _)) = start {
+        if let Some(crate::requests::Deletion::InLog(start, _)) = start {
             self.storage.stage_log_start(ID, start, None);
             let deleted = PartitionResult::Deleted(0, start, ErrorCode::None);
             self.requests.done(turn, at, deleted);

@@ -82,6 +82,18 @@ impl Storage {
         }
         let oldest = log.expire_producers(now_ms.saturating_sub(expiration));
         let mut due = replica.retention(&ages);
+        if replica.tiering().is_some() {
+            due = replica.tiered_retention(&ages, due, may_delete);
+            let pointer = turn
+                .image
+                .archives()
+                .pointer(id)
+                .filter(|it| !it.is_empty());
+            let (most_ms, _) = replica.log().config().retention();
+            let expires = pointer.filter(|_| most_ms >= 0 && replica.leader_epoch() >= 0);
+            due.again_by(expires.map(|it| it.oldest_ms.saturating_add(most_ms)));
+            self.tiered.news.insert(id);
+        }
         drop(written);
         due.again_by(oldest.map(|seen| seen.saturating_add(expiration)));
         let cleaning = replica.log().compaction_due(now_ms);

@@ -176,6 +176,7 @@ impl Storage {
                 }
                 // Fetch sessions report the new log start.
                 self.replicas.change(id, |_| false);
+                let start = start.min(self.replica(id).map(|it| it.start()));
                 if !planted!(turn, LogStartReleasesNothing) {
                     self.release_dropped(id);
                 }

@@ -574,8 +574,18 @@ impl Journal {
     /// The bytes that admin requests may stage, or `None`. They get the first sixth of the reserve. A request that
     /// `frees_space` gets four sixths, because nothing else helps on a full disk.
     pub fn admin_space(&self, frees_space: bool) -> Option<u64> {
+        self.space_beside(if frees_space { 4 } else { 10 })
+    }
+
+    /// The bytes for the commits of pointers. They leave half of the reserve for deletions to those.
+    pub fn pointer_space(&self) -> Option<u64> {
+        self.space_beside(7)
+    }
+
+    /// The bytes that leave so many 64ths of the ring free.
+    fn space_beside(&self, reserve: u64) -> Option<u64> {
         let capacity = self.ring.capacity();
-        let kept = LAST_PAGES.max(capacity * if frees_space { 2 } else { 5 } / 32);
+        let kept = LAST_PAGES.max(capacity * reserve / 64);
         let staged = pages_for(self.staged_bytes as u64);
         let left = capacity.saturating_sub(self.used() + kept + staged);
         // The result may overshoot by a few pages.

@@ -12,6 +12,7 @@ use crate::metadata::{METADATA, shard_of};
 use crate::partition::{CommitRule, Leadership};
 use crate::storage::Storage;
 use crate::storage::journal::Change;
+use crate::storage::tiering::contradicts_archive;
 use crate::turn::Turn;
 
 /// A local log that last saw its topic at or before the returned metadata offset must be fetched again.
@@ -114,6 +115,10 @@ impl Storage {
             Record::Topic(it) if !planted!(turn, ConfigChangeNotApplied) => {
                 Some((it.id, 0..image.topics().get(&it.id)?.partitions()))
             }
+            Record::Configs(it) => image
+                .archives()
+                .partition_of(it)
+                .map(|id| (id.topic, id.index..id.index + 1)),
             _ => None,
         });
         let ranges: Vec<_> = if first || records.iter().any(concerns_all) {
@@ -133,7 +138,12 @@ impl Storage {
         }
     }
 
-    fn apply_partition(&mut self, turn: &mut Turn, image: &Image, id: PartitionId) {
+    pub(in crate::storage) fn apply_partition(
+        &mut self,
+        turn: &mut Turn,
+        image: &Image,
+        id: PartitionId,
+    ) {
         let (Some(topic), Some(state)) = (image.topic_of(id), image.partition(id)) else {
             return;
         };
@@ -145,7 +155,7 @@ impl Storage {
             return self.quarantine(turn, id);
         }
         let stale_up_to = stale_up_to(turn, image, topic, state, is_ahead);
-        if !self.drop_if_obsolete(turn, id, state, stale_up_to) {
+        if !self.drop_if_obsolete(turn, image, id, state, stale_up_to) {
             return;
         }
         let still_stale = stale_up_to.filter(|at| {
@@ -159,12 +169,9 @@ impl Storage {
         if !only {
             config.flush_messages = 1;
         }
-        let name = topic.name();
-        let dir = log_dir_of(name, id);
-        let dir =
-            planted!(turn, DirectoryNameWithoutTopicId => dir_without_topic_id(name, id), else dir);
-        let dir = planted!(turn, DirectoryNameNotShortened => with_whole_name(&log_dir_of("", id), name), else dir);
+        let dir = directory_of(turn, topic.name(), id);
         self.host(turn, id, dir, config);
+        self.apply_tiering(image, id);
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
@@ -174,7 +181,10 @@ impl Storage {
         let epoch = state.leader_epoch;
         let epoch =
             planted!(turn, LeaderKeepsEpochAfterRestart => last_epoch_or(log, epoch), else epoch);
-        if state.leader != me || (self.lifecycle.is_stopping() && !only) {
+        if state.leader != me
+            || (self.lifecycle.is_stopping() && !only)
+            || !self.has_reached_archive_end(image, id)
+        {
             return self.resign(id, epoch);
         }
         let others = state
@@ -206,6 +216,7 @@ impl Storage {
     fn drop_if_obsolete(
         &mut self,
         turn: &mut Turn,
+        image: &Image,
         id: PartitionId,
         state: &PartitionState,
         stale_up_to: Option<i64>,
@@ -217,7 +228,10 @@ impl Storage {
                 && stale_up_to.is_some_and(|offset| log.topic_seen_at() <= offset)
         };
         let loss_since = |log: &Log| state.loss.filter(|it| log.topic_seen_at() <= it.offset);
-        let is_void = |log: &Log| loss_since(log).is_some_and(|it| it.leader != me);
+        let is_void = |log: &Log| {
+            loss_since(log).is_some_and(|it| it.leader != me)
+                || contradicts_archive(turn, image, log, state)
+        };
         if let Some(log) = self.replicas.log(&id).filter(|it| {
             (!is_wanted && !planted!(turn, RemovedReplicaStays)) || is_void(it) || is_stale(it)
         }) {
@@ -343,15 +357,24 @@ impl Storage {
             self.write_behind.abandon_job(replica.log());
         }
         self.replicas.to_create.remove(&id);
+        self.tiered.news.extend(replica.tiering().map(|_| id));
         self.backlog.touch(id);
         self.stage_drop(turn, replica.log(), Some(replica.log().dir()));
         self.replicas.release(Released::Gone(id));
     }
 }
 
+fn directory_of(turn: &Turn, name: &str, id: PartitionId) -> String {
+    let dir = log_dir_of(name, id);
+    let dir =
+        planted!(turn, DirectoryNameWithoutTopicId => dir_without_topic_id(name, id), else dir);
+    planted!(turn, DirectoryNameNotShortened => with_whole_name(&log_dir_of("", id), name), else dir)
+}
+
 /// Whether the record changes the leader epoch or the config of every partition.
 fn concerns_all(record: &Record) -> bool {
     match record {
+        _ if record.is_adoption() => true,
         Record::Configs(it) => {
             it.resource_type == crate::api::RESOURCE_BROKER && it.name != STOPPING
         }

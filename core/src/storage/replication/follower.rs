@@ -93,26 +93,26 @@ impl FetchedBatches {
             return self.truncate(turn, storage, to.max(committed));
         }
         if restart_at >= 0 {
-            // The truncated batches may have been written behind before a crash, and only the tail can prove such
-            // orphan files to be copies.
-            if committed < log.end() && storage.write_behind.must_scan_first(log) {
-                if log.is_idle() {
-                    storage.scan_for_orphans(turn, id, false);
-                }
+            if !storage.may_restart(turn, id) {
                 return Err(Stall::Later);
             }
+            let below = self.batches.iter().take_while(|(_, it)| {
+                parse_header(it).is_ok_and(|it| it.next_offset() <= restart_at)
+            });
+            let producers = Vec::from_iter(below.map(|(_, it)| it.clone()));
             // The leader's log may start within a batch.
             let start = self
                 .batches
-                .front()
+                .get(producers.len())
                 .map_or(restart_at, |(base, _)| restart_at.min(*base));
             if start > committed {
                 storage
-                    .restart_at(turn, id, start)
+                    .restart_with_producers(turn, id, start, &producers)
                     .map_err(|code| refusal(code, Stall::NoSpace))?
             } else {
                 self.truncate(turn, storage, committed)?
             }
+            self.batches.drain(..producers.len());
             self.batches.retain(|(base, _)| *base >= committed);
             (self.response.restart_at, self.response.position.end) = (-1, start.max(committed));
         } else if self.batches.is_empty() && !planted!(turn, RefetchUnreadableAtOnce) {

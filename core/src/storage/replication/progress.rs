@@ -1,19 +1,29 @@
 //! Exchanges state with the replication component: changed replicas and batch ages go out, and peers' progress comes
 //! in. Also restarts a follower's log at its leader's log start.
 
-use crate::batch::{BatchSpec, build_batch, place};
+use bytes::Bytes;
+
+use crate::batch::{BatchSpec, build_batch, place, verify};
 use crate::contract::peer::{AppendAge, Continuation};
 use crate::error_code::ErrorCode;
 use crate::format::frame::JournalRecord;
 use crate::ids::{NodeId, PartitionId};
 use crate::metadata::METADATA;
-use crate::partition::{Replica, Watermark};
+use crate::partition::{RESTART_BATCHES_MAX, Replica, Watermark};
 use crate::storage::Storage;
 use crate::storage::journal::Change;
 use crate::turn::Turn;
 
 /// The feature level from which leaders send the ages of batches.
 const AGES_SINCE: i16 = 4;
+/// Upper bounds of the size of a restart's three frames, and of the frame of an empty batch.
+const RESTART_BYTES: usize = 512;
+const EMPTY_FRAME_BYTES: usize = 128;
+
+/// The most remembered batches that a restart takes.
+fn producers_max(turn: &Turn) -> usize {
+    (turn.config.journal_max_bytes as usize / 64 / EMPTY_FRAME_BYTES).min(RESTART_BATCHES_MAX)
+}
 
 /// What replication has learned about a replica.
 #[derive(Clone, Copy, Debug)]
@@ -108,14 +118,53 @@ impl Storage {
         id: PartitionId,
         offset: i64,
     ) -> Result<(), ErrorCode> {
-        /// An upper bound of the size of the three frames.
-        const BYTES: usize = 512;
+        self.restart_with_producers(turn, id, offset, &[])
+    }
+
+    /// Whether a log may lose its uncommitted tail to a restart. Those batches may have been written behind before a
+    /// crash, and only the tail can prove such orphan files to be copies. If so, this starts the scan for them.
+    pub(in crate::storage) fn may_restart(&mut self, turn: &mut Turn, id: PartitionId) -> bool {
+        let log = self.replicas.log(&id);
+        let Some(log) =
+            log.filter(|it| it.committed_end() < it.end() && self.write_behind.must_scan_first(it))
+        else {
+            return true;
+        };
+        if log.is_idle() {
+            self.scan_for_orphans(turn, id, false);
+        }
+        false
+    }
+
+    /// Gives a follower that restarts at this offset the producers whose last batches are only in the archive. It could
+    /// otherwise store a retry twice, once it leads.
+    pub(crate) fn producers_below(&self, turn: &Turn, id: PartitionId, offset: i64) -> Vec<Bytes> {
+        let replica = self
+            .replica(id)
+            .filter(|it| it.tiering().is_some() && !planted!(turn, RestartLacksProducers));
+        replica.map_or(Vec::new(), |it| {
+            it.log()
+                .producers()
+                .batches_below(offset, producers_max(turn))
+        })
+    }
+
+    /// [`Storage::restart_at`] with the result of the leader's [`Storage::producers_below`], which shares the block.
+    pub(in crate::storage) fn restart_with_producers(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        offset: i64,
+        producers: &[Bytes],
+    ) -> Result<(), ErrorCode> {
+        let producers = &producers[producers.len().saturating_sub(producers_max(turn))..];
+        let bytes = RESTART_BYTES + producers.len() * EMPTY_FRAME_BYTES;
         // Like any truncation this may use the reserve, because the truncated tail may be what fills the ring.
         let cuts = self
             .replicas
             .log(&id)
             .is_some_and(|it| it.committed_end() < it.end());
-        if !(cuts || self.has_space_for(BYTES, false)) || !self.journal.is_sure_to_write(BYTES) {
+        if !(cuts || self.has_space_for(bytes, false)) || !self.journal.is_sure_to_write(bytes) {
             return Err(ErrorCode::KafkaStorageError);
         }
         let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());
@@ -129,13 +178,23 @@ impl Storage {
             .truncate(kept, self.journal.open_seq(), now_ms)
             .or(Err(ErrorCode::OffsetOutOfRange))?;
         let mut frames = vec![log.frame(cut)];
-        let batch = build_batch(BatchSpec::plain(now_ms), &[(Some(&[]), &[])]);
-        let (_, header, records) = place(&batch, offset - 1, log.last_epoch().max(0), None);
+        let filler = build_batch(BatchSpec::plain(now_ms), &[(Some(&[]), &[])]);
+        let producers = producers
+            .iter()
+            .filter_map(|it| Some((verify(it).ok()?, it)));
+        let producers = producers
+            .filter(|(it, _)| it.next_offset() <= offset)
+            .map(|(header, it)| (header.base_offset, it));
+        let epoch = log.last_epoch().max(0);
         log.advance_committed(offset);
-        frames.extend(
-            log.append_replicated(kept, &[header, records].concat().into(), now_ms)
-                .map_err(|it| it.code)?,
-        );
+        for (base, batch) in producers.chain([(offset - 1, &filler)]) {
+            if base >= log.end() {
+                let (_, header, records) = place(batch, base, epoch, None);
+                let appended =
+                    log.append_replicated(log.end(), &[header, records].concat().into(), now_ms);
+                frames.extend(appended.map_err(|it| it.code)?);
+            }
+        }
         log.start_staged(offset);
         frames.push(log.frame(JournalRecord::LogStart(offset)));
         let change = Change::Restarted(log.position());

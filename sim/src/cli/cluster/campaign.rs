@@ -41,7 +41,7 @@ pub struct Flags {
     #[arg(long, value_name = "I/N", value_parser = part, requires = "many")]
     pub part: Option<(u64, u64)>,
     /// Run only the seeds that have this feature. Repeat the flag to require several.
-    #[arg(long, value_name = "FEATURE", value_parser = Plan::FEATURES, requires = "many")]
+    #[arg(long, value_name = "FEATURE", value_parser = Plan::ALL_FEATURES.to_vec(), requires = "many")]
     pub with: Vec<String>,
     /// Print one JSON object for each seed, then one for the whole campaign.
     #[arg(long, requires = "many")]

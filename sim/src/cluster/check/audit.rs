@@ -7,7 +7,7 @@ use seedlog_core::log::{Log, SET_ASIDE};
 use seedlog_net::records;
 use seedlog_net::records::Record;
 
-use super::monitor::setting;
+use super::configs::setting;
 use super::transactions::LogTransactions;
 use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::{batches_of, is_commit_marker, records_in, records_of};
@@ -181,9 +181,18 @@ impl World {
 
     /// Checks that all replicas have the same batches, in a partition that may lose committed records.
     fn audit_lossy_log(&self, log: &Log, disk: &SimDisk) -> Verdict {
-        let own = stored_bytes(log, disk).concat();
+        // Below its start, a replica may have more of a segment, or the batches with which it has restarted.
+        let from_start = |log: &Log, disk: &SimDisk| {
+            let stored = Bytes::from(stored_bytes(log, disk).concat());
+            let batches = records::batches(stored.clone()).unwrap_or_default();
+            let below = batches
+                .iter()
+                .take_while(|it| it.0.next_offset() <= log.start());
+            stored.slice(below.map(|it| it.0.size).sum::<usize>()..)
+        };
+        let own = from_start(log, disk);
         for node in &self.nodes {
-            let other = log_of(node, log.id()).map(|it| stored_bytes(it, &node.disk).concat());
+            let other = log_of(node, log.id()).map(|it| from_start(it, &node.disk));
             require!(
                 other.is_none_or(|it| it == own),
                 "diverged",

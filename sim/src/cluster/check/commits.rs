@@ -21,8 +21,11 @@ pub struct ReplicaOffsets {
     /// The leader epoch, if the replica leads.
     pub leads: Option<i32>,
     pub follows: bool,
+    /// The start of the log on this disk: the one that is staged, and the one that is synced.
     pub start: i64,
     pub durable_start: i64,
+    /// The start that clients see, if an archive decides on it.
+    pub archive_start: Option<i64>,
     pub watermark: i64,
     pub stable: i64,
     pub durable: i64,
@@ -39,12 +42,23 @@ impl ReplicaOffsets {
             follows: replica.is_follower(),
             start: log.pending_start().max(log.start()),
             durable_start: log.start(),
+            archive_start: replica.has_pointer().then(|| replica.start()),
             watermark: replica.high_watermark(),
             stable: replica.last_stable_offset(),
             durable: log.durable_end(),
             end: log.end(),
             last_epoch: log.epochs().last().copied(),
         }
+    }
+
+    /// The lowest start that clients may see. They may read nothing below it.
+    pub fn lowest_start(&self) -> i64 {
+        self.archive_start.unwrap_or(self.durable_start)
+    }
+
+    /// The highest start that clients may see. They can read everything from here on.
+    pub fn highest_start(&self) -> i64 {
+        self.archive_start.unwrap_or(self.start)
     }
 }
 
@@ -98,7 +112,7 @@ pub struct Commits {
     pub ends: Versions<u64, i64>,
     /// The time at which a replica first reached each log end offset.
     appended: Versions<i64, u64>,
-    /// The highest log start that has been judged.
+    /// The highest log start that has been judged. It is the one that clients see, so a disk may have a higher one.
     pub start: i64,
     /// The last states of wiped or removed replicas. A leader may still count the progress that they have reported.
     pub wiped: Vec<(usize, LastSeen)>,

@@ -8,7 +8,7 @@ use seedlog_core::batch::{BatchHeader, HEAD_LEN};
 use seedlog_core::ids::PartitionId;
 
 use super::audit::stored_bytes;
-use super::monitor::setting;
+use super::configs::setting;
 use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::{records_in, records_of};
 use crate::cluster::report::facts::Fact;

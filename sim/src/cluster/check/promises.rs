@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
-use super::monitor::{Monitor, setting};
+use super::configs::setting;
+use super::monitor::Monitor;
 use super::transactions::Judge;
 use crate::cluster::history::{Promise, TopicChange};
 use crate::cluster::report::findings::{Verdict, require};

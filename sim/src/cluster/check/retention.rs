@@ -5,16 +5,14 @@ use std::ops::Range;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::Topic;
 
-use super::commits::Commits;
-use super::monitor::{has_setting, setting};
+use super::commits::{Commits, ReplicaOffsets};
+use super::configs::{Limits, WEEK_MS, has_setting, setting};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{Verdict, Violation, require};
-use crate::cluster::scenario::workload::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
+use crate::cluster::scenario::workload::{CLEANUP_POLICY, RETENTION_MS};
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
-
-const WEEK_MS: u64 = 7 * 86_400_000;
 
 impl World {
     pub fn note_skews(&mut self) {
@@ -25,30 +23,62 @@ impl World {
         }
     }
 
-    /// Judges a replica's log start, if no replica has had a higher one.
+    /// Judges the start of a replica's log. Clients see it, unless the archive has the records below.
     pub fn check_log_start(&mut self, node: usize, id: PartitionId) -> Verdict {
-        let Some(commits) = self
-            .monitor
-            .commits
-            .get_mut(&id)
-            .filter(|_| self.monitor.topics.contains_key(&id.topic))
-        else {
+        let Some(ReplicaOffsets { start, .. }) = self.monitor.offsets_on(node, id) else {
             return Ok(());
         };
-        let (judged, start) = (
-            commits.start,
-            commits.held.get(&node).map_or(0, |it| it.offsets.start),
-        );
-        if start <= judged {
-            return Ok(());
+        let Some(dropped) = self.drops_archived(id, start) else {
+            return self.check_visible_start(id, start, Some(node));
+        };
+        if !dropped.is_empty() {
+            self.note_skews();
+            let skew_ms = (self.skews.ahead_ms + self.skews.behind_ms) as u64;
+            let limits = self.monitor.lowest_local_retention.get(&id.topic).copied();
+            let is_due =
+                self.may_be_deleted(Some(node), id, dropped, limits.unwrap_or_default(), skew_ms)?;
+            require!(
+                is_due,
+                "retained-too-short",
+                "{id:?} keeps only the offsets from {start} on n{node}, and local retention does not allow that"
+            );
+            self.findings.count("retained-locally");
         }
-        commits.start = start;
+        Ok(())
+    }
+
+    /// Allows the loss of an archive's records, which an operator has deleted with their topic or by a config.
+    pub fn archive_deleted(&mut self, id: PartitionId, end: i64) {
+        if let Some(commits) = self.monitor.commits.get_mut(&id) {
+            commits.start = commits.start.max(end);
+        }
+        let known = self.history.log(id);
+        known.requested_start = known.requested_start.max(end);
+    }
+
+    /// Judges a log start that clients may see, if there was no higher one. Without a node, it is that of the pointer.
+    pub fn check_visible_start(
+        &mut self,
+        id: PartitionId,
+        start: i64,
+        node: Option<usize>,
+    ) -> Verdict {
+        let is_judged =
+            self.monitor.topics.contains_key(&id.topic) && !self.monitor.lossy.contains(&id);
+        let commits = self.monitor.commits.get_mut(&id);
+        let Some(commits) = commits.filter(|it| is_judged && start > it.start) else {
+            return Ok(());
+        };
+        let judged = std::mem::replace(&mut commits.start, start);
         let from = judged.max(self.requested_start(id));
         if start > from {
             self.note_skews();
             let skew_ms = (self.skews.ahead_ms + self.skews.behind_ms) as u64;
-            let is_due = self.may_be_deleted(node, id, from..start, 0)? || {
-                let is_early = self.may_be_deleted(node, id, from..start, skew_ms)?;
+            let limits = Limits::of(&self.monitor.topics[&id.topic]);
+            // A recovered world knows no time of an append, so a batch may be as old as the run.
+            let unknown_ms = u64::from(self.history.is_recovered) * (self.now_us / 1_000 + skew_ms);
+            let is_due = self.may_be_deleted(node, id, from..start, limits, unknown_ms)? || {
+                let is_early = self.may_be_deleted(node, id, from..start, limits, skew_ms)?;
                 self.findings.excuses(Excuse::ClockSkew, is_early)
             };
             require!(
@@ -56,7 +86,8 @@ impl World {
                     .contradicted
                     .unless(is_due, || Fact::record(id, start - 1)),
                 "retained-too-short",
-                "{id:?} starts at {start} on n{node}, and neither a request nor retention allows that"
+                "{id:?} starts at {start} {}, and neither a request nor retention allows that",
+                node.map_or("in its pointer".into(), |it| format!("on n{it}"))
             );
             self.findings.count("retained");
         }
@@ -68,21 +99,22 @@ impl World {
     /// Whether retention allows this node to delete these offsets, by a clock that is so far ahead.
     fn may_be_deleted(
         &mut self,
-        node: usize,
+        node: Option<usize>,
         id: PartitionId,
         Range {
             start: from,
             end: start,
         }: Range<i64>,
+        limits: Limits,
         ahead_ms: u64,
     ) -> Result<bool, Violation> {
         let (commits, topic) = (&self.monitor.commits[&id], &self.monitor.topics[&id.topic]);
         // A broker counts whole milliseconds.
         let now_us = self.now_us + (ahead_ms + 1) * 1_000;
-        let log = self.nodes[node].logs().find(|it| it.id() == id);
-        let leaves_enough =
-            setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start, log) >= it);
-        let is_old = |offset, timestamp| has_expired(topic, commits, offset, timestamp, now_us);
+        let log = node.and_then(|it| self.nodes[it].logs().find(|it| it.id() == id));
+        let leaves_enough = commits.bytes_from(start, log) >= limits.bytes;
+        let is_old =
+            |offset, timestamp| age_ms(topic, commits, offset, timestamp, now_us) >= limits.ms;
         let have_expired = if topic.effective().compacts {
             // A record that compaction may remove does not prevent the deletion of its segment.
             let table = self.tables.entry(id).or_default();
@@ -154,11 +186,11 @@ impl World {
     }
 }
 
-/// Whether a batch is past `retention.ms`. It is never older than its segment, which may predate it by `segment.ms`.
-fn has_expired(topic: &Topic, commits: &Commits, offset: i64, timestamp: i64, now_us: u64) -> bool {
+/// Returns the age of a batch. It is never older than its segment, which may predate it by `segment.ms`.
+fn age_ms(topic: &Topic, commits: &Commits, offset: i64, timestamp: i64, now_us: u64) -> u64 {
     let age_ms = |offset| (now_us - commits.appended_us(offset)) / 1_000;
     let stored_ms = age_ms(offset);
     let segment_age_ms = age_ms(0).min(stored_ms + setting(topic, "segment.ms").unwrap_or(WEEK_MS));
     let claimed_ms = (Clock::default().wall_ms(now_us) - timestamp).max(0) as u64;
-    claimed_ms.clamp(stored_ms, segment_age_ms) >= setting(topic, RETENTION_MS).unwrap_or(WEEK_MS)
+    claimed_ms.clamp(stored_ms, segment_age_ms)
 }

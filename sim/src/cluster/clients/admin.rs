@@ -11,6 +11,7 @@ use seedlog_core::ids::Uuid;
 use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use super::creator::create_topic;
 use super::probes::alter_configs;
+use super::tiering::tiering_configs;
 use crate::cluster::history::{Phase, Promise, TopicChange};
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{FIRST_TAG, KEYED, PLAIN, TAG, TRIMMED};
@@ -50,6 +51,11 @@ impl Admin {
         if name == KEYED {
             configs.push(NewConfig::new("cleanup.policy", "compact"));
             configs.push(NewConfig::new("max.compaction.lag.ms", "1000"));
+        } else if cx.plan.workload.tiering.is_some()
+            && cx.plan.upgrader == 0
+            && cx.draw.chance(1, 2)
+        {
+            configs.extend(tiering_configs(cx));
         }
         let holders = cx.plan.holders();
         let least = cx.plan.least_copies.min(holders);

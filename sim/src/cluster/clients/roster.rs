@@ -1,9 +1,12 @@
 //! Builds the clients of a plan. A client's index in the list is the key of its random draws.
 
+use seedlog_core::image::ArchiveName;
+
 use super::groups::{member::GroupMember, operator::GroupOperator};
 use super::mixed::{
     producer::MixedProducer, reader::MixedReader, session::SessionReader, table::TableClient,
 };
+use super::restorer::Restorable;
 use super::*;
 use crate::cluster::history::drills::{MEMBER_GROUPS, SLOTS};
 use crate::cluster::scenario::workload::{IMPORTED, QUEUE_GROUPS, TABLE, UNSYNCED, WINDOWED};
@@ -266,7 +269,26 @@ impl Client {
             truncating::TruncatingConsumer::default(),
             1,
         );
+        for (name, is_private) in [
+            ("tiering operator", false),
+            ("private tiering operator", true),
+        ] {
+            roster.add_if(
+                plan.workload.tiering.is_some().into(),
+                name,
+                tiering::TieringOperator::new(is_private),
+                1,
+            );
+        }
         roster.0
+    }
+
+    pub fn restorer(source: ArchiveName, partitions: Vec<Restorable>) -> Client {
+        Client::new(
+            "restorer".into(),
+            restorer::Restorer::new(source, partitions),
+            1,
+        )
     }
 
     pub fn after_recovery() -> Vec<Client> {

@@ -1,6 +1,7 @@
 //! A consumer that reads across unclean elections, and truncates where the leader says that its log diverges (KIP-320).
 //!
-//! After the faults it reads the log again from its start. It must then have exactly what it had kept.
+//! After the faults it reads the log again from its start. It must then have exactly what it had kept. A leader
+//! cannot tell where logs diverge below its local start, so what was only in an archive by then is not compared.
 
 use seedlog_core::api::*;
 use seedlog_core::batch::BatchHeader;
@@ -18,6 +19,9 @@ pub struct TruncatingConsumer {
     /// What the consumer had when it came to the end of the final log.
     kept: Option<Vec<BatchHeader>>,
     is_compared: bool,
+    /// The last unclean election whose winner or a successor has answered, and the local start at that time.
+    lost_at: Option<i64>,
+    compared_from: i64,
 }
 
 impl TruncatingConsumer {
@@ -26,6 +30,11 @@ impl TruncatingConsumer {
     }
 
     fn fetched(&mut self, response: &PartitionFetched, cx: &mut Context) -> Verdict {
+        let id = cx.history.metadata.partition(UNCLEAN, 0);
+        let lost_at = cx.history.metadata.partitions[&id].lost_at;
+        if self.lost_at != lost_at && cx.has_led(id) {
+            (self.lost_at, self.compared_from) = (lost_at, cx.history.log(id).local_start);
+        }
         if let Some(it) = &response.diverging {
             cx.findings.count("consumer-truncated");
             self.batches.retain(|batch| {
@@ -44,7 +53,6 @@ impl TruncatingConsumer {
                 .map(|(it, _)| it)
                 .filter(|it| it.base_offset >= position),
         );
-        let id = cx.history.metadata.partition(UNCLEAN, 0);
         let is_final = cx.history.phase == Phase::Reading
             && cx.history.is_sound_since(cx.call.sent_us)
             && cx.has_led(id);
@@ -55,12 +63,16 @@ impl TruncatingConsumer {
             self.kept = Some(std::mem::take(&mut self.batches));
             return Ok(());
         };
+        let first =
+            |all: &[BatchHeader]| all.partition_point(|it| it.base_offset < self.compared_from);
         require!(
-            self.batches.starts_with(kept),
+            self.batches[first(&self.batches)..].starts_with(&kept[first(kept)..]),
             "diverging",
             "a consumer of {UNCLEAN}/0 keeps batches that the log has lost, and was not told to truncate"
         );
-        cx.history.unclean_log.clone_from(kept);
+        let end = kept.last().map_or(0, BatchHeader::next_offset);
+        self.batches.retain(|it| it.base_offset < end);
+        cx.history.unclean_log.clone_from(&self.batches);
         self.is_compared = true;
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Resolves the target of each planned fault, and injects the fault.
 
+mod backups;
 mod damage;
 mod damage_budget;
 pub mod damaged_files;
@@ -100,8 +101,9 @@ impl World {
             .trace("fault", format_args!("n{node}: {text}"));
         let until_us = end_us.min(self.now_us + fault.for_ms * 1_000);
         match fault.kind {
-            // The first two affect only a copy of the world. A cut is recorded once its other end is drawn.
-            Kind::LoseQuorum | Kind::Oracle | Kind::Cut | Kind::CutOneWay => {}
+            kind if kind.strikes_copy() => {}
+            // A cut is recorded once its other end is drawn.
+            Kind::Cut | Kind::CutOneWay => {}
             Kind::Blackout => self.observe_blackout(until_us),
             kind => self.observe_node_fault(node, kind.name(), until_us),
         }
@@ -238,20 +240,20 @@ impl World {
             }
             Kind::Oracle => self.after(0, Event::Fork(draw.below(u64::MAX))),
             Kind::LoseQuorum => self.after(0, Event::LoseQuorum(draw.below(u64::MAX))),
+            Kind::RestoreTopic => self.after(0, Event::RestoreTopic(draw.below(u64::MAX))),
+            Kind::RestoreCluster => self.back_up_cluster(until_us),
+            Kind::StoreOutage
+            | Kind::SlowStore
+            | Kind::FlakyStore
+            | Kind::LyingStore
+            | Kind::PrivateStore => self.inject_store_fault(kind, index, until_us, draw),
             Kind::ClockJump => self.jump_clock(index, draw.pick(&SKEWS_S)),
             Kind::Stop | Kind::HandOver => {
                 self.request_stop(index, until_us, kind == Kind::HandOver)
             }
             // The damage budget does not track the damage in a backup.
             Kind::Restore | Kind::JournalDamage if self.plan.has_rot() => {}
-            Kind::JournalDamage => {
-                node.has_damage_coming = true;
-                if draw.chance(2, 3) {
-                    self.request_stop(index, until_us, false)
-                } else {
-                    self.kill(index, until_us)
-                }
-            }
+            Kind::JournalDamage => self.stop_for_journal_damage(index, until_us, draw),
             Kind::Restore => self.restore(index, until_us),
             Kind::ForeignSegment => self.place_foreign(index, until_us, draw),
             Kind::Reshard => {
@@ -284,6 +286,15 @@ impl World {
                 self.inject_client_fault(kind, index, until_us, draw)
             }
             _ => self.inject_link_fault(kind, index as u64, until_us, draw),
+        }
+    }
+
+    fn stop_for_journal_damage(&mut self, index: usize, until_us: u64, mut draw: Choices) {
+        self.nodes[index].has_damage_coming = true;
+        if draw.chance(2, 3) {
+            self.request_stop(index, until_us, false)
+        } else {
+            self.kill(index, until_us)
         }
     }
 

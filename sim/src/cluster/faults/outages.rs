@@ -163,7 +163,11 @@ impl World {
         fork.queue.take(|_, it| {
             matches!(
                 it,
-                Event::Datagram(_) | Event::Fork(_) | Event::LoseQuorum(_)
+                Event::Datagram(_)
+                    | Event::Fork(_)
+                    | Event::LoseQuorum(_)
+                    | Event::RestoreCluster(_)
+                    | Event::RestoreTopic(_)
             )
         });
         fork.nodes.iter_mut().for_each(|it| it.has_tasks = false);

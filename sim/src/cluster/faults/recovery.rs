@@ -137,13 +137,14 @@ impl World {
             .map(|it| self.monitor.applied_by(self.nodes[*it].place(0)));
         let is_stale = applied.max() < Some(self.monitor.newest().offset());
         self.findings.count("quorum-recovered");
+        self.count_forks_of(&fork);
         self.findings
             .count_if("recovered-from-stale-survivor", is_stale);
         self.end_fork(fork, verdict, "a recovery of the quorum")
     }
 
     /// Builds the recovered world. Committed logs may shrink, so the white box is off and the clients know no offsets.
-    fn after_takeover(&self, survivors: &[usize], disks: Vec<SimDisk>) -> World {
+    pub(super) fn after_takeover(&self, survivors: &[usize], disks: Vec<SimDisk>) -> World {
         let plan = Plan {
             chaos_ms: (self.now_us + REPLACED_AFTER_US) / 1_000,
             pace_ms: 400,
@@ -160,6 +161,8 @@ impl World {
         fork.findings = self.findings.clone();
         fork.history = self.history.after_recovery(self.now_us);
         fork.clients = Client::after_recovery();
+        fork.store = self.store.healed();
+        fork.tiers = self.tiers.after_recovery(None);
         let returns = self.nodes.iter().position(|it| {
             !survivors.contains(&it.index)
                 && it.serves()

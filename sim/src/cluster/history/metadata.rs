@@ -1,6 +1,6 @@
 //! The topics and leaders of the committed metadata. The clients' checks use them to recognise stale responses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::api::{PerTopic, TopicRef};
 use seedlog_core::group::partition_of;
@@ -35,6 +35,7 @@ pub struct Partition {
 
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
+    pub compacted: BTreeSet<Uuid>,
     pub partitions: BTreeMap<PartitionId, Partition>,
     /// The id of each topic that exists.
     pub topics: BTreeMap<String, Uuid>,

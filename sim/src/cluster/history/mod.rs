@@ -122,6 +122,8 @@ pub struct ObservedLog {
     pub start_acked: i64,
     /// The highest log start at which a replica has restarted its log. As in Kafka, it knows no producer's batch below.
     pub restarted_at: i64,
+    /// The highest start of a replica's log, in a tiered topic for unclean elections. It knows no leader epoch below.
+    pub local_start: i64,
 }
 
 impl ObservedLog {
@@ -288,6 +290,11 @@ impl History {
             producer_ids: self.producer_ids.clone(),
             ..History::default()
         }
+    }
+
+    /// Allows the producer ids that were given out since a backup to be given out again.
+    pub fn forget_producer_ids(&mut self) {
+        self.producer_ids.clear();
     }
 
     /// Checks, after the last reads, that a sound cluster has lost no record that was sent with acks=0.

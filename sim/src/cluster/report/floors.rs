@@ -198,6 +198,31 @@ const RARE_IN_QUEUES: &[(&str, u64)] = &[
     ("lock-renewed-after-a-minute", 1),
     ("queue-after-unclean-election", 1),
 ];
+/// The floors of forty seeds with tiering.
+const TIERING_FLOORS: &[(&str, u64)] = &[
+    ("aborted-archived", 100),
+    ("archive-emptied", 80),
+    ("archive-read-when-sound", 1_500),
+    ("archived-producer-judged", 1_500),
+    ("flaky-store", 2),
+    ("lying-store", 2),
+    ("next-index", 5),
+    ("object-judged", 1_500),
+    ("pointer-with-page", 1_000),
+    ("private-store", 2),
+    ("retained-locally", 100),
+    ("slow-store", 2),
+    ("store-delete", 2_000),
+    ("store-outage", 2),
+    ("tiered-log-restarted", 15),
+    ("topic-restored", 10),
+];
+/// The floors of 160 seeds with tiering, for their rare events.
+const RARE_IN_TIERING: &[(&str, u64)] = &[
+    ("cluster-restored", 5),
+    ("tier-forked", 5),
+    ("unclean-leader-compared", 1),
+];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 5] = [
     ListTransactionsRequest::API.key,
@@ -239,6 +264,8 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
         with("with-http", 8, HTTP_FLOORS),
         with("with-queues", 40, QUEUE_FLOORS),
         with("with-queues", 160, RARE_IN_QUEUES),
+        with("with-tiering", 40, TIERING_FLOORS),
+        with("with-tiering", 160, RARE_IN_TIERING),
     ];
     let all = floors.chain(rare).chain(of_features.concat());
     let short = all.filter(|(name, floor)| count(name) < *floor);

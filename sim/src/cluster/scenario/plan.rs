@@ -12,7 +12,7 @@ pub const UNTIL_END: u64 = u32::MAX as u64;
 /// The latest time at which the faults of a run end.
 pub const DURATION_MAX_MS: u64 = 600_000;
 
-pub const FEATURE_COUNTERS: [&str; 10] = [
+pub const FEATURE_COUNTERS: [&str; 15] = [
     "with-transactions",
     "with-security",
     "with-http",
@@ -23,6 +23,11 @@ pub const FEATURE_COUNTERS: [&str; 10] = [
     "with-transactions-queues",
     "with-security-queues",
     "with-http-queues",
+    "with-tiering",
+    "with-transactions-tiering",
+    "with-security-tiering",
+    "with-http-tiering",
+    "with-queues-tiering",
 ];
 
 macro_rules! named {
@@ -138,6 +143,19 @@ named! {
         DelaySaves = "delay-saves",
         /// The workers of the target's share group leave, and an operator resets one of its queues.
         ResetQueue = "reset-queue",
+        /// The remote store refuses or ignores all operations: those of the target, or of all nodes.
+        StoreOutage = "store-outage",
+        SlowStore = "slow-store",
+        /// Some operations fail, and take effect all the same, perhaps much later.
+        FlakyStore = "flaky-store",
+        /// Some Puts store other bytes, and some Gets return other bytes.
+        LyingStore = "lying-store",
+        /// The target restarts with a store of its own, and with the right one when the fault ends.
+        PrivateStore = "private-store",
+        /// All directories are backed up. When the fault ends, a copy of the world restores them beside its newer store.
+        RestoreCluster = "restore-cluster",
+        /// A new cluster restores a topic from a copy of the store.
+        RestoreTopic = "restore-topic",
     }
 }
 
@@ -151,7 +169,10 @@ impl Kind {
 
     /// Whether this kind strikes a copy of the world and leaves the run itself alone.
     pub fn strikes_copy(self) -> bool {
-        matches!(self, Kind::Oracle | Kind::LoseQuorum)
+        matches!(
+            self,
+            Kind::Oracle | Kind::LoseQuorum | Kind::RestoreCluster | Kind::RestoreTopic
+        )
     }
 }
 
@@ -177,6 +198,7 @@ named! {
         WritesUnreplicated = "next-unreplicated-write",
         SendsSave = "next-save",
         StoresQueue = "next-queue-commit",
+        PutsIndex = "next-index",
     }
 }
 
@@ -245,10 +267,12 @@ impl Fault {
     pub fn needed_features(&self) -> impl Iterator<Item = &'static str> + use<> {
         let of_kind = match self.kind {
             Kind::DelaySaves | Kind::ResetQueue => Some("queues"),
+            kind if kind as usize >= Kind::StoreOutage as usize => Some("tiering"),
             kind => (!Kind::GENERAL.contains(&kind)).then_some("transactions"),
         };
         let of_cue = match self.target {
             Target::Next(Cue::SendsSave | Cue::StoresQueue) => Some("queues"),
+            Target::Next(Cue::PutsIndex) => Some("tiering"),
             Target::Next(cue) if !Cue::GENERAL.contains(&cue) => Some("transactions"),
             _ => None,
         };
@@ -446,8 +470,10 @@ impl Plan {
             && self.faults.iter().all(|it| it.kind.strikes_copy())
     }
 
-    /// The names that [`Plan::has_feature`] knows.
+    /// The first four of [`Plan::ALL_FEATURES`].
     pub const FEATURES: [&str; 4] = ["transactions", "security", "http", "queues"];
+    /// The names that [`Plan::has_feature`] knows.
+    pub const ALL_FEATURES: &[&str] = &["transactions", "security", "http", "queues", "tiering"];
 
     /// Whether the plan has the feature of this name.
     pub fn has_feature(&self, name: &str) -> bool {
@@ -456,6 +482,7 @@ impl Plan {
             "security" => self.security > 0,
             "http" => self.workload.http.is_some(),
             "queues" => self.workload.queues.is_some(),
+            "tiering" => self.workload.tiering.is_some(),
             _ => false,
         }
     }

@@ -30,6 +30,8 @@ pub const LATEST: i64 = -1;
 pub const EARLIEST: i64 = -2;
 pub const MAX_TIMESTAMP: i64 = -3;
 pub const EARLIEST_LOCAL: i64 = -4;
+pub const LATEST_TIERED: i64 = -5;
+pub const EARLIEST_PENDING_UPLOAD: i64 = -6;
 /// An offset that no log reaches.
 pub const FAR_OFFSET: i64 = 1 << 40;
 /// The config in which the admin numbers its changes. The numbers start at `FIRST_TAG`, so that no record expires.
@@ -37,6 +39,10 @@ pub const TAG: &str = RETENTION_MS;
 pub const FIRST_TAG: u64 = 1_000_000_000;
 pub const RETENTION_MS: &str = "retention.ms";
 pub const RETENTION_BYTES: &str = "retention.bytes";
+pub const REMOTE_STORAGE: &str = "remote.storage.enable";
+pub const COPY_DISABLE: &str = "remote.log.copy.disable";
+pub const LOCAL_RETENTION_MS: &str = "local.retention.ms";
+pub const LOCAL_RETENTION_BYTES: &str = "local.retention.bytes";
 pub const BROKER_SESSION_MS: &str = "broker.session.timeout.ms";
 /// The number of partitions of `__consumer_offsets`.
 pub const OFFSETS_PARTITIONS: u32 = 2;
@@ -152,6 +158,36 @@ impl QueuesPlan {
             ("backoff_ms", &mut self.backoff_ms, 0, 2_000),
             ("dead_letters", &mut self.dead_letters, 0, 1),
             ("proxies", &mut self.proxies, 0, 1),
+        ]
+    }
+}
+
+/// The settings of the line `with tiering`. See `RemoteConfig`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TieringPlan {
+    pub object_bytes: u64,
+    pub chunk_bytes: u64,
+    pub page_entries: u64,
+    pub cache_kib: u64,
+    pub upload_ms: u64,
+}
+
+impl TieringPlan {
+    pub const DEFAULT: TieringPlan = TieringPlan {
+        object_bytes: 4_000,
+        chunk_bytes: 1_000,
+        page_entries: 3,
+        cache_kib: 1_024,
+        upload_ms: 1_000,
+    };
+
+    pub fn settings(&mut self) -> [Setting<'_>; 5] {
+        [
+            ("object_bytes", &mut self.object_bytes, 500, 1 << 20),
+            ("chunk_bytes", &mut self.chunk_bytes, 100, 1 << 20),
+            ("page_entries", &mut self.page_entries, 2, 256),
+            ("cache_kib", &mut self.cache_kib, 64, 65_536),
+            ("upload_ms", &mut self.upload_ms, 100, 5_000),
         ]
     }
 }
@@ -276,6 +312,7 @@ pub struct Workload {
     pub transactions: Option<TransactionsPlan>,
     pub http: Option<HttpPlan>,
     pub queues: Option<QueuesPlan>,
+    pub tiering: Option<TieringPlan>,
 }
 
 impl Default for Workload {
@@ -288,6 +325,7 @@ impl Default for Workload {
             transactions: None,
             http: None,
             queues: None,
+            tiering: None,
         }
     }
 }

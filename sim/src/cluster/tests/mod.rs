@@ -293,12 +293,17 @@ fn seeds_hold_and_are_not_vacuous() {
 #[test]
 fn seeds_with_every_feature_hold_and_use_each() {
     let has_all = |seed: &u64| {
-        Plan::FEATURES
+        Plan::ALL_FEATURES
             .iter()
             .all(|it| Plan::of_seed(*seed).has_feature(it))
     };
     let counters = all_hold((0..).filter(has_all).take(seed_count() as usize / 2));
-    for name in ["transaction-committed", "logged-in", "http-acknowledged"] {
+    for name in [
+        "transaction-committed",
+        "logged-in",
+        "http-acknowledged",
+        "object-judged",
+    ] {
         assert!(counters.contains_key(name), "{name}");
     }
 }
@@ -306,8 +311,8 @@ fn seeds_with_every_feature_hold_and_use_each() {
 #[test]
 fn each_pair_of_features_meets_in_a_tenth_of_the_seeds() {
     let plans = Vec::from_iter((0..3_000).map(Plan::of_seed));
-    for (nth, one) in Plan::FEATURES.iter().enumerate() {
-        for other in &Plan::FEATURES[..nth] {
+    for (nth, one) in Plan::ALL_FEATURES.iter().enumerate() {
+        for other in &Plan::ALL_FEATURES[..nth] {
             let both = plans
                 .iter()
                 .filter(|it| it.has_feature(one) && it.has_feature(other));

@@ -8,6 +8,7 @@ use seedlog_core::ids::{CallId, ConnId};
 use super::connections::client_of;
 use super::{Event, World};
 use crate::cluster::clients::{Client, Context};
+use crate::cluster::history::Phase;
 use crate::cluster::report::findings::{Verdict, require};
 use crate::kernel::trace::words;
 
@@ -71,6 +72,11 @@ impl World {
         }
         // The client awaits no response after a refused connection or a Produce with acks=0.
         let waits = conn.is_some() && expects_response;
+        // Small pools run one large request at a time, and a fetch from an archive takes four reads in place of one.
+        let is_slow = self.plan.workload.tiering.is_some() && self.plan.small_pools > 0;
+        if is_slow && self.history.phase != Phase::Chaos && self.history.frozen == 0 {
+            timeout_us *= 4;
+        }
         let timeout_us = if waits { timeout_us } else { 100 };
         self.after(delay_us + timeout_us, Event::Timeout(index, number));
         self.judge_step()

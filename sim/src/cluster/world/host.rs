@@ -2,12 +2,15 @@
 
 use seedlog_core::api::{FetchRequest, FetchResponse};
 use seedlog_core::contract::peer::Datagram;
-use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
+use seedlog_core::contract::{
+    CloseReason, Effects, Halt, Input, Note, RemoteOpId, RemoteRequest, TierEvent,
+};
 use seedlog_core::disk::{DiskRequest, DiskResult};
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 use seedlog_core::time::Now;
 
 use super::node::ShardAddress;
+use super::store::LATENCY_US;
 use super::{Event, World};
 use crate::choices::Choices;
 use crate::cluster::check::commits::ReplicaOffsets;
@@ -196,6 +199,27 @@ impl Host for NodeHost<'_> {
 
     fn send_to_peer(&mut self, datagram: &Datagram) {
         self.judge(0, |world, _| world.send(datagram));
+    }
+
+    fn send_to_store(&mut self, shard: usize, op: RemoteOpId, request: RemoteRequest) {
+        self.judge(shard, |world, place| {
+            world.send_to_store(place, op, request)
+        });
+    }
+
+    fn remote_read_us(&self, id: PartitionId, offset: i64) -> u64 {
+        // An index, a page, a table and a chunk, each with a request and a response.
+        let read_us = u64::from(offset < self.world.tiers.local_start(id)) * 4 * 2 * LATENCY_US;
+        // In a cache that one index can fill, a part waits for room for up to ten times as long as a Get.
+        let is_small = self
+            .machine()
+            .remote
+            .is_some_and(|it| it.cache_bytes < 1 << 20);
+        read_us * if is_small { 11 } else { 1 }
+    }
+
+    fn noted_tier_event(&mut self, shard: usize, event: &TierEvent) {
+        self.judge(shard, |world, place| world.note_tier_event(place, event));
     }
 
     fn noted(&mut self, shard: usize, note: &Note) {

@@ -20,6 +20,7 @@ impl World {
             return;
         }
         self.damage_journal(index);
+        self.choose_store(index);
         let node = &mut self.nodes[index];
         node.has_stopped_cleanly = false;
         // Each start takes a fresh copy: unless it reshards, a start raises the start counter that reveals a restore.

@@ -17,6 +17,11 @@ impl World {
         let metadata = &mut self.history.metadata;
         let names = image.names().iter();
         metadata.topics = names.map(|(name, id)| (name.clone(), *id)).collect();
+        let compacted = image
+            .topics()
+            .iter()
+            .filter(|(_, it)| it.effective().compacts);
+        metadata.compacted.extend(compacted.map(|(id, _)| *id));
         for (id, _) in self.monitor.partitions() {
             metadata.partitions.entry(id).or_insert_with(|| Partition {
                 leader: NodeId(-1),

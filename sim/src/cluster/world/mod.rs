@@ -10,6 +10,8 @@ mod metadata;
 pub mod node;
 mod phases;
 mod secured;
+pub mod store;
+mod store_operations;
 pub mod turns;
 
 use std::collections::BTreeMap;
@@ -29,7 +31,7 @@ use super::check::promises::Promises;
 use super::check::responses::arrivals::Responses;
 use super::check::security::Judge;
 use super::check::table::Table;
-use super::check::{queues, transactions};
+use super::check::{queues, tiers, transactions};
 use super::clients::Client;
 use super::faults::damaged_files::Damage;
 use super::history::proxy::Proxy;
@@ -57,6 +59,15 @@ pub struct Options {
     pub clients_only: bool,
 }
 
+/// The directories of all nodes at one moment.
+#[derive(Clone, Debug)]
+pub struct Backups {
+    pub disks: Vec<crate::disk::SimDisk>,
+    /// The number of wipes and of shards of each node.
+    pub nodes: Vec<(u8, u16)>,
+    pub tiers: tiers::Judge,
+}
+
 #[derive(Clone, Debug)]
 pub enum Event {
     Start(usize),
@@ -77,6 +88,14 @@ pub enum Event {
     Fork(u64),
     /// The fault `lose-quorum` strikes. The value seeds the random draws.
     LoseQuorum(u64),
+    /// The fault `restore-cluster` restores these backups of all nodes, in a copy of the world.
+    RestoreCluster(Box<Backups>),
+    /// The fault `restore-topic` strikes. The value seeds the random draws.
+    RestoreTopic(u64),
+    /// An operation reaches the remote store.
+    Store(Box<store::Operation>),
+    /// The fault `private-store` ends on this node.
+    MendStore(usize),
     /// The restart check cuts the power on a copy of this node's disk.
     Restart(usize),
     /// This process of a node has served for long enough after its handover.
@@ -148,6 +167,8 @@ pub struct World {
     /// The controller's epoch once all nodes are up and unfenced. Only a plan with mild faults sets it.
     pub steady_epoch: Option<i32>,
     pub damage: Damage,
+    pub store: store::Store,
+    pub tiers: tiers::Judge,
     pub monitor: Monitor,
     pub availability: Availability,
     pub responses: Responses,
@@ -194,6 +215,8 @@ impl World {
             controlled_us: 0,
             steady_epoch: None,
             damage: Damage::default(),
+            store: store::Store::default(),
+            tiers: tiers::Judge::default(),
             connections: BTreeMap::new(),
             held: BTreeMap::new(),
             availability: Availability::default(),
@@ -297,6 +320,10 @@ impl World {
             Event::Release(conn) => self.release(conn),
             Event::Fork(value) => self.fork(value)?,
             Event::LoseQuorum(value) => self.lose_quorum(value)?,
+            Event::RestoreCluster(backups) => self.restore_cluster(*backups)?,
+            Event::RestoreTopic(value) => self.restore_topic(value)?,
+            Event::Store(operation) => self.run_in_store(&operation)?,
+            Event::MendStore(node) => self.mend_store(node),
             Event::Restart(node) => self.check_restart(node)?,
             Event::Response(conn, response) => self.deliver_response(conn, response)?,
             Event::Look => self.look()?,

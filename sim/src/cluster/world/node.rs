@@ -23,6 +23,8 @@ use crate::disk::SimDisk;
 use crate::kernel::clock::Clock;
 use crate::kernel::{Machine, SMALL_POOLS};
 
+pub const CLUSTER_ID: Uuid = Uuid([1; 16]);
+
 /// The length of a lease, as `docs/operating.md` promises it for a broker that is cut off.
 pub const LEASE_MS: u64 = 1_500;
 pub const METADATA_JOURNAL: &str = "journal/metadata.ring";
@@ -89,6 +91,8 @@ pub struct Node {
     pub is_handing_over: bool,
     /// The node's own time when it sent the last heartbeat that got a response, or when it last was the controller.
     pub answered_at: Instant,
+    /// Whether the running process has a remote store of its own, in place of the cluster's.
+    pub has_private_store: bool,
     pub down_until: u64,
     pub full_until: u64,
     /// The last time at which the fault `DiskOutage::Folder` failed a write of a segment.
@@ -106,6 +110,7 @@ impl Node {
                 0 => Vec::new(),
                 _ => listeners(index),
             },
+            remote: plan.workload.tiering.map(|it| it.remote_config()),
             disk_us: 4_000,
             clock: Clock {
                 uptime_s: draw.pick(&[0, 1, 5_000, 900_000]),
@@ -181,7 +186,7 @@ impl Node {
                 .checked_rem(plan.racks)
                 .map(|it| it.to_string()),
             is_broker: (self.id.0 as u64) < plan.holders(),
-            cluster_id: Uuid([1; 16]),
+            cluster_id: CLUSTER_ID,
             directory_id: self.directory(),
             shard: ShardId(0),
             shards,

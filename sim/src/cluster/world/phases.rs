@@ -66,6 +66,8 @@ impl World {
         self.look_at_deletions();
         self.note_skews();
         self.stops_end()?;
+        self.leaders_agree_with_archives()?;
+        self.followers_know_producers()?;
         if self.has_disk_outage()? {
             return Ok(());
         }
@@ -176,6 +178,8 @@ impl World {
         if !self.history.is_fork {
             self.old_records_are_deleted(AWAITED_RETENTION_MS)?;
             self.table_is_compacted()?;
+            self.backlogs_are_drained(AWAITED_RETENTION_MS)?;
+            self.has_no_orphans()?;
         }
         self.leaks_nothing()
     }
@@ -310,6 +314,7 @@ impl World {
         self.history.begin(phase, self.now_us);
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
         self.release_all();
+        self.heal_store();
         // The network has recovered, so TCP now ends the connections that were cut.
         self.break_connections(|it| it.is_cut || phase == Phase::Resting);
         match phase {

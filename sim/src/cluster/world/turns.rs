@@ -5,6 +5,7 @@ use seedlog_core::codec::{Form, Reader, Writer};
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note, TransactionEvent};
 use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
+use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::{Image, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 use seedlog_core::time::Instant;
@@ -121,6 +122,16 @@ impl World {
             verdict = verdict.and(self.check_decisions(newest, replaced));
             self.note_metadata();
         }
+        let has_pointers =
+            self.plan.workload.tiering.is_some() && self.monitor.newest().offset() > newest;
+        if has_pointers {
+            // Most of these rules also hold without the white box, whose verdict the caller may drop.
+            let found = self.check_pointers().err();
+            self.broken = self.broken.take().or(found);
+        }
+        if self.plan.workload.tiering.is_some() && self.plan.unclean > 0 {
+            verdict = verdict.and(self.check_unclean_log_start(place));
+        }
         for nth in 0..self.monitor.changed.len() {
             let id = self.monitor.changed[nth];
             verdict = verdict
@@ -226,7 +237,19 @@ impl World {
         require!(is_voter, "datagram", "{} does not exist", to.node.words());
         self.datagrams += 1;
         if let PeerMessage::Pulled(pulled) = message {
+            let sender = &self.nodes[datagram.from.node.0 as usize].shards;
+            let image = sender
+                .get(usize::from(datagram.from.shard))
+                .and_then(|it| it.image());
+            // The leader of a tiered partition sends the producers that a restarted log would lack.
+            let is_tiered = |id: PartitionId| {
+                image.is_some_and(|it| it.archives().of_topic(id.topic).is_some())
+            };
             for it in pulled.continuations.iter().filter(|it| it.restart_at >= 0) {
+                if is_tiered(it.position.id) {
+                    self.findings.count("tiered-log-restarted");
+                    continue;
+                }
                 let log = self.history.log(it.position.id);
                 log.restarted_at = log.restarted_at.max(it.restart_at);
             }

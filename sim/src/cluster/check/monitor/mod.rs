@@ -11,6 +11,7 @@ use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::commits::{Commits, LastSeen, ReplicaOffsets};
+use super::configs::{Limits, setting};
 use super::voters::Voters;
 use crate::cluster::report::facts::{Contradicted, Fact};
 use crate::cluster::report::findings::{Findings, Verdict, require};
@@ -38,6 +39,7 @@ pub struct Monitor {
     pub names: BTreeMap<Uuid, String>,
     /// Every topic that has ever existed, with its latest configs.
     pub topics: BTreeMap<Uuid, Topic>,
+    pub lowest_local_retention: BTreeMap<Uuid, Limits>,
     /// The times at which a shard last applied a topic's creation and its deletion, by node and topic name. Each comes
     /// with the topic's number of partitions then.
     pub created_us: BTreeMap<(usize, String), (u64, u32)>,
@@ -64,19 +66,6 @@ pub struct Monitor {
     too_late: BTreeSet<(Address, u64)>,
     /// The number of empty fetch responses, by second, follower, session, partition and epoch.
     empty_fetches: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
-}
-
-/// Returns a numeric topic config, if the topic sets it.
-pub fn setting(topic: &Topic, key: &str) -> Option<u64> {
-    let config = topic.configs().iter().find(|it| it.key == key)?;
-    config.value.parse().ok()
-}
-
-pub fn has_setting(topic: &Topic, key: &str, value: &str) -> bool {
-    topic
-        .configs()
-        .iter()
-        .any(|it| it.key == key && it.value == value)
 }
 
 /// Computes the effective `min.insync.replicas` without the core's code. Returns 0 if there is no such partition.
@@ -444,6 +433,10 @@ impl Monitor {
             let known = self.topics.get(id);
             if known.is_none_or(|it| it.configs() != topic.configs()) {
                 self.topics.insert(*id, Topic::clone(topic));
+                self.lowest_local_retention
+                    .entry(*id)
+                    .or_default()
+                    .lower_to_local(topic);
             }
         }
         for (name, id) in image.names() {

@@ -111,8 +111,10 @@ impl World {
                 .insert(call, whole_fetch(request, &all));
         }
         if response.session_id != 0 {
-            // The partitions that have had records go last.
-            all.sort_by_key(|it| it.result.bytes() > 0);
+            // The partitions that have had records, or a read that has failed, go last.
+            all.sort_by_key(|it| {
+                it.result.bytes() > 0 || it.result.error == ErrorCode::KafkaStorageError
+            });
             let session = all.into_iter().map(|it| SessionRow {
                 topic: it.topic,
                 requested: it.requested,
@@ -241,11 +243,11 @@ impl World {
         request: &PartitionFetch,
         response: &PartitionFetched,
     ) -> Verdict {
-        let Served { id, then, now } = served;
+        let Served { id, then, .. } = served;
         let offset = request.fetch_offset;
         if response.error == ErrorCode::OffsetOutOfRange {
             require!(
-                offset < now.start || offset > then.watermark,
+                offset < *served.starts().end() || offset > then.watermark,
                 "lost",
                 "{id:?}: offset {offset} is out of range"
             );
@@ -271,7 +273,7 @@ impl World {
             "{id:?} diverges before the committed offset {offset}"
         );
         require!(
-            (then.durable_start..FAR_OFFSET).contains(&offset),
+            (*served.starts().start()..FAR_OFFSET).contains(&offset),
             "undeleted",
             "{id:?} serves offset {offset}, which is out of range"
         );
@@ -285,6 +287,13 @@ impl World {
             "implausible",
             "{id:?} returns records beyond its high watermark"
         );
+        if offset < then.durable_start {
+            self.findings.count("archive-read");
+            self.findings.count_if(
+                "archive-read-when-sound",
+                self.history.is_sound_since(arrival.since_us),
+            );
+        }
         let source = Source::Fetch {
             place: arrival.place,
             since_us: arrival.since_us,

@@ -10,12 +10,13 @@ use seedlog_core::log::Log;
 
 use super::arrivals::Arrival;
 use super::served::Served;
-use crate::cluster::check::monitor::has_setting;
+use crate::cluster::check::configs::has_setting;
 use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::records_in;
 use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::{
-    EARLIEST, EARLIEST_LOCAL, LATEST, MAX_TIMESTAMP, TIMESTAMP_TYPE,
+    EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP,
+    TIMESTAMP_TYPE,
 };
 use crate::cluster::world::World;
 use crate::cluster::world::turns::touches;
@@ -37,7 +38,7 @@ pub(super) fn check_deleted(
     match response.error {
         ErrorCode::None => {
             require!(
-                (offset..=now.durable_start.min(end)).contains(&start),
+                (offset..=now.durable_start.max(now.lowest_start()).min(end)).contains(&start),
                 "low-watermark",
                 "{id:?} starts at {start} after a deletion up to {offset}, and has synced the start {}",
                 now.durable_start
@@ -150,9 +151,19 @@ impl World {
                 );
                 served.epoch()
             }
-            EARLIEST | EARLIEST_LOCAL => {
+            EARLIEST => {
                 served.check_start(offset)?;
+                // A replica forgets the epochs below the start of its disk.
                 of_batch
+                    .filter(|_| response.leader_epoch >= 0 || offset >= served.now.durable_start)
+            }
+            EARLIEST_LOCAL => {
+                served.check_local_start(offset)?;
+                of_batch
+            }
+            LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
+                self.check_archive_end(served, request.timestamp, offset)?;
+                of_batch.filter(|_| response.leader_epoch >= 0)
             }
             timestamp => {
                 self.check_lookup(served, *served.ends(isolation).start(), timestamp, response)?;
@@ -165,6 +176,33 @@ impl World {
             "leader-epoch",
             "{id:?}: offset {offset} is not of leader epoch {}",
             response.leader_epoch
+        );
+        Ok(())
+    }
+
+    /// Checks the last offset of an archive, or the first after it.
+    fn check_archive_end(&self, served: Served, timestamp: i64, offset: i64) -> Verdict {
+        let Served { id, then, now, .. } = served;
+        let is_right = match (offset, timestamp) {
+            // The archive has the offsets from the clients' start to that of the disk.
+            (-1, LATEST_TIERED) => now.archive_start.is_none_or(|it| it >= then.durable_start),
+            (-1, _) => {
+                then.archive_start.and(now.archive_start).is_none() || self.tiers.end(id).is_none()
+            }
+            _ => {
+                let end = offset + i64::from(timestamp == LATEST_TIERED);
+                end >= *served.starts().start()
+                    && end <= self.monitor.commits[&id].end
+                    && self
+                        .tiers
+                        .end(id)
+                        .is_none_or(|it| end <= it.max(self.monitor.commits[&id].start))
+            }
+        };
+        require!(
+            is_right,
+            "H5",
+            "{id:?}: the timestamp {timestamp} leads to offset {offset}"
         );
         Ok(())
     }
@@ -198,14 +236,14 @@ impl World {
         timestamp: i64,
         response: &PartitionOffset,
     ) -> Verdict {
-        let Served { id, then, now } = served;
+        let Served { id, .. } = served;
         let offset = response.offset;
         let wanted = if timestamp == MAX_TIMESTAMP {
             response.timestamp
         } else {
             timestamp
         };
-        let is_there = offset >= then.durable_start
+        let is_there = offset >= *served.starts().start()
             && self.not_older(id, offset..offset + 1, wanted).next()
                 == Some((offset, response.timestamp));
         require!(
@@ -216,9 +254,13 @@ impl World {
         if self.monitor.compacts(id) {
             return Ok(());
         }
-        let earlier = self.not_older(id, now.start..if offset < 0 { end } else { offset }, wanted);
+        let earlier = self.not_older(
+            id,
+            *served.starts().end()..if offset < 0 { end } else { offset },
+            wanted,
+        );
         let younger_end = if timestamp == MAX_TIMESTAMP { end } else { 0 };
-        let younger = self.not_older(id, now.start..younger_end, wanted + 1);
+        let younger = self.not_older(id, *served.starts().end()..younger_end, wanted + 1);
         if let Some((better, _)) = earlier.chain(younger).next() {
             let text =
                 format!("{id:?}: the timestamp {timestamp} leads to offset {offset}, not {better}");

@@ -178,14 +178,13 @@ impl World {
                 let last = self.monitor.commits[&served.id]
                     .overlapping(remembered..served.then.watermark)
                     .rfind(|(it, _)| it.producer_id == header.producer_id);
-                let follows = last.is_some_and(|(it, _)| {
-                    !it.is_control()
-                        && it.producer_epoch == header.producer_epoch
-                        && it.last_sequence() == header.base_sequence - 1
-                });
-                let is_unknown = response.error == ErrorCode::NotEnoughReplicas
-                    && header.base_sequence > 0
-                    && !follows;
+                let last = last
+                    .map(|it| it.0)
+                    .filter(|it| !it.is_control() && it.producer_epoch == header.producer_epoch);
+                // Sequences wrap around, so 0 is not always an epoch's first.
+                let next = last.map_or(0, |it| it.last_sequence().wrapping_add(1) & i32::MAX);
+                let is_unknown =
+                    response.error == ErrorCode::NotEnoughReplicas && header.base_sequence != next;
                 (!self.findings.excuses(Excuse::UnknownProducer, is_unknown))
                     .then_some(response.error)
             },

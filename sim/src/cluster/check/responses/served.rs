@@ -32,8 +32,29 @@ impl Served {
         Ok(())
     }
 
+    /// The starts that clients may have seen. The start of an archive goes with it, before the disk may have followed.
+    pub fn starts(&self) -> RangeInclusive<i64> {
+        let Served { then, now, .. } = self;
+        match then.archive_start {
+            Some(start) => start.min(now.lowest_start())..=start.max(now.highest_start()),
+            None => then.lowest_start()..=now.highest_start(),
+        }
+    }
+
     pub fn check_start(&self, start: i64) -> Verdict {
-        let starts = self.then.durable_start..=self.now.start;
+        self.check_within(start, self.starts())
+    }
+
+    pub fn check_local_start(&self, start: i64) -> Verdict {
+        let Served { then, now, .. } = self;
+        let (lowest, highest) = self.starts().into_inner();
+        self.check_within(
+            start,
+            then.durable_start.max(lowest)..=now.start.max(highest),
+        )
+    }
+
+    fn check_within(&self, start: i64, starts: RangeInclusive<i64>) -> Verdict {
         require!(
             starts.contains(&start),
             "H5",

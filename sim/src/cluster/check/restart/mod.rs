@@ -117,7 +117,11 @@ impl World {
             };
             require!(
                 log.start() >= offsets.durable_start
-                    && (id == METADATA || log.start() <= self.monitor.commits[&id].start),
+                    && (id == METADATA
+                        || log.start()
+                            <= self.monitor.commits[&id]
+                                .start
+                                .max(self.tiers.local_start(id))),
                 "power-cut",
                 "{id:?} starts at {}, and has synced the start {}",
                 log.start(),

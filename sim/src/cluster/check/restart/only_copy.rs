@@ -195,8 +195,11 @@ impl World {
         }
         self.findings.count("only-copy-damaged");
         restarted.give(self.accept(0, CONN, node));
-        let near =
-            self.monitor.commits[&id].overlapping(damage.reach.start - 4..damage.reach.end + 4);
+        // This copy has no remote store.
+        let start = restarted.replica(id).map_or(0, |it| it.log().start());
+        let near = (damage.reach.start - 4).max(start)..damage.reach.end + 4;
+        let near = self.monitor.commits[&id].overlapping(near);
+        let near = near.filter(|(header, _)| header.base_offset >= start);
         for offset in Vec::from_iter(near.map(|(header, _)| header.base_offset)) {
             let request = Route {
                 id,

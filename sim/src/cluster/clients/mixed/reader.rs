@@ -14,7 +14,8 @@ use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::{Phase, batches_of};
 use crate::cluster::report::findings::{Violation, require};
 use crate::cluster::scenario::workload::{
-    EARLIEST, EARLIEST_LOCAL, KEYED, LATEST, MAX_TIMESTAMP, TRIMMED,
+    EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, KEYED, LATEST, LATEST_TIERED, MAX_TIMESTAMP,
+    TRIMMED,
 };
 
 const WAIT_MAX_MS: i32 = 400;
@@ -43,7 +44,7 @@ fn list_offsets(routes: &[&Route], cx: &mut Context) -> Request {
         let offset = cx.draw.below(end as u64 + 1) as i64;
         let known = cx.history.timestamp_at(route.id, offset).unwrap_or(0);
         let recent = cx.wall_ms() - cx.draw.below(5_000) as i64;
-        let timestamp = cx.draw.pick(&[
+        let mut timestamp = cx.draw.pick(&[
             LATEST,
             LATEST,
             EARLIEST,
@@ -55,6 +56,9 @@ fn list_offsets(routes: &[&Route], cx: &mut Context) -> Request {
             known,
             recent,
         ]);
+        if cx.plan.workload.tiering.is_some() && cx.draw.chance(1, 8) {
+            timestamp = cx.draw.pick(&[LATEST_TIERED, EARLIEST_PENDING_UPLOAD]);
+        }
         let query = PartitionOffsetQuery {
             index: route.id.index as i32,
             current_leader_epoch: some_epoch(route, cx),

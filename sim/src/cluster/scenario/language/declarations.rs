@@ -7,7 +7,7 @@ use crate::cluster::scenario::line::{Line, TextError};
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
     GroupPlan, HttpPlan, QUEUE_GROUPS, QueuesPlan, RETENTION_BYTES, RETENTION_MS, Setting,
-    TRANSACTION_GROUPS, TopicPlan, TransactionsPlan, Workload,
+    TRANSACTION_GROUPS, TieringPlan, TopicPlan, TransactionsPlan, Workload,
 };
 
 /// These bounds keep a run within the hundred clients that the world can distinguish.
@@ -153,9 +153,14 @@ pub fn feature(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
         transactions,
         http,
         queues,
+        tiering,
         ..
     } = &mut plan.workload;
-    match choice(line, "feature", &["transactions", "http", "queues"])? {
+    match choice(
+        line,
+        "feature",
+        &["transactions", "http", "queues", "tiering"],
+    )? {
         "transactions" if transactions.is_none() => {
             let plan = transactions.insert(TransactionsPlan::DEFAULT);
             settings(line, &mut plan.settings())
@@ -163,6 +168,9 @@ pub fn feature(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
         "http" if http.is_none() => settings(line, &mut http.insert(HttpPlan::DEFAULT).settings()),
         "queues" if queues.is_none() => {
             settings(line, &mut queues.insert(QueuesPlan::DEFAULT).settings())
+        }
+        "tiering" if tiering.is_none() => {
+            settings(line, &mut tiering.insert(TieringPlan::DEFAULT).settings())
         }
         name => Err(line.error(format!("with {name} is there twice"))),
     }

@@ -65,7 +65,12 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
             ..fault
         }],
         // These kinds affect the whole cluster, so one fault is enough.
-        Kind::Blackout | Kind::RollingRestart | Kind::Oracle | Kind::LoseQuorum => vec![fault],
+        Kind::Blackout
+        | Kind::RollingRestart
+        | Kind::Oracle
+        | Kind::LoseQuorum
+        | Kind::RestoreCluster
+        | Kind::RestoreTopic => vec![fault],
         _ => (0..plan.brokers as usize).map(on_node).collect(),
     })
 }

@@ -4,6 +4,7 @@
 mod http;
 mod queues;
 mod rare;
+mod tiering;
 mod transactions;
 
 use super::plan::{Cue, Fault, Kind, Plan, Target};
@@ -43,7 +44,7 @@ fn has(seed: u64, what: &str, one_in: u64) -> bool {
     Choices::new(seed, what, 0).chance(1, one_in)
 }
 
-/// Draws one of [`Plan::FEATURES`]. Each is in a third of the seeds, so each pair of them is in a ninth.
+/// Draws one of [`Plan::ALL_FEATURES`]. Each is in a third of the seeds, so each pair of them is in a ninth.
 fn has_feature(seed: u64, name: &str) -> bool {
     has(seed, name, 3)
 }
@@ -162,6 +163,21 @@ impl Plan {
         kinds
     }
 
+    fn add_features(&mut self, seed: u64) {
+        if has_feature(seed, "transactions") {
+            self.add_transactions(&mut Choices::new(seed, "cluster-transactions", 0));
+        }
+        if has_feature(seed, "http") {
+            self.add_http(&mut Choices::new(seed, "cluster-http", 0));
+        }
+        if has_feature(seed, "queues") {
+            self.add_queues(&mut Choices::new(seed, "cluster-queues", 0));
+        }
+        if has_feature(seed, "tiering") {
+            self.add_tiering(&mut Choices::new(seed, "cluster-tiering", 0));
+        }
+    }
+
     /// Generates the plan of this seed.
     pub fn of_seed(seed: u64) -> Plan {
         let mut draw = Choices::new(seed, "cluster-plan", 0);
@@ -213,15 +229,7 @@ impl Plan {
         plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
-        if has_feature(seed, "transactions") {
-            plan.add_transactions(&mut Choices::new(seed, "cluster-transactions", 0));
-        }
-        if has_feature(seed, "http") {
-            plan.add_http(&mut Choices::new(seed, "cluster-http", 0));
-        }
-        if has_feature(seed, "queues") {
-            plan.add_queues(&mut Choices::new(seed, "cluster-queues", 0));
-        }
+        plan.add_features(seed);
         // The features and variants remove many early faults. A plan with few faults is meant to be quiet.
         if brokers > 1 && plan.faults.len() > 10 && !has_harmless_faults(seed) {
             plan.depose_controller(plan.chaos_ms - 1_600, deposal);

@@ -126,7 +126,9 @@ impl Session {
                     .then_some((row.log_start_offset, row.high_watermark));
                 failed.extend(told.bounds.is_none().then_some(*part));
                 order.push(told.served);
-                if !row.records.iter().all(|it| it.is_empty()) {
+                if !row.records.iter().all(|it| it.is_empty())
+                    || row.error == ErrorCode::KafkaStorageError
+                {
                     told.served = self.steps;
                 }
             }
