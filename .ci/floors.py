@@ -21,6 +21,7 @@ FLOORS = {
     "net": 228,
     "node": 340,
     "offline": 3,
+    "remote": 4,
     "schema": 44,
     "server": 33,
     "sim": 400,

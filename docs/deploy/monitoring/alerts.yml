@@ -98,6 +98,14 @@ groups:
           summary: "{{ $labels.instance }} cannot read the schema registry's topic"
           runbook: docs/monitoring.md#seedlogregistryunreadable
 
+      - alert: SeedlogRemoteStoreFailing
+        expr: seedlog_remote_stalled_partitions > 0 or rate(seedlog_remote_failed_operations_total[2m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the remote store"
+          runbook: docs/monitoring.md#seedlogremotestorefailing
+
       - alert: SeedlogStalled
         expr: max by (job, instance) (seedlog_sync_pending_seconds) > 10 or seedlog_broker_unresponsive_shards > 0
         for: 1m

@@ -20,7 +20,7 @@ use tokio_rustls::TlsConnector;
 use crate::config::listeners::HostPort;
 use crate::tls::errors::describe_io;
 
-pub type Failure = Box<dyn Error>;
+pub type Failure = Box<dyn Error + Send + Sync>;
 
 /// A URL of HTTP or HTTPS, without a user or a password.
 #[derive(Clone, Debug)]
@@ -75,7 +75,10 @@ impl Url {
         request.header(USER_AGENT, concat!("seedlog/", env!("CARGO_PKG_VERSION")))
     }
 
-    pub async fn connect(&self, tls: Option<Arc<ClientConfig>>) -> Result<Connection, Failure> {
+    pub async fn connect<B: RequestBody>(
+        &self,
+        tls: Option<Arc<ClientConfig>>,
+    ) -> Result<Connection<B>, Failure> {
         let tcp = TcpStream::connect((&self.address.host[..], self.address.port)).await?;
         tcp.set_nodelay(true)?;
         match tls {
@@ -90,27 +93,36 @@ impl Url {
     }
 }
 
-/// It carries one request after the other, and closes when it is dropped.
-pub struct Connection(SendRequest<String>);
+pub trait RequestBody: Body<Data: Send, Error: Into<Failure>> + Send + 'static {}
 
-impl Connection {
+impl<B: Body<Data: Send, Error: Into<Failure>> + Send + 'static> RequestBody for B {}
+
+/// It carries one request after the other, and closes when it is dropped.
+pub struct Connection<B = String>(SendRequest<B>);
+
+impl<B: RequestBody> Connection<B> {
     async fn over(
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    ) -> Result<Connection, Failure> {
+    ) -> Result<Connection<B>, Failure> {
         let (sender, connection) = handshake(TokioIo::new(stream)).await?;
         // A response reports its own errors. Many servers close without TLS's alert, which fails only the connection.
         tokio::spawn(connection);
         Ok(Connection(sender))
     }
 
-    pub async fn send(&mut self, request: Request<String>) -> Result<Response<Incoming>, Failure> {
+    pub fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    pub async fn send(&mut self, request: Request<B>) -> Result<Response<Incoming>, Failure> {
         self.0.ready().await?;
         Ok(self.0.send_request(request).await?)
     }
 }
 
 pub async fn read_body(response: Response<Incoming>, bytes_max: usize) -> Result<Vec<u8>, Failure> {
-    let (mut body, mut bytes) = (response.into_body(), Vec::new());
+    let mut body = response.into_body();
+    let mut bytes = Vec::with_capacity(bytes_max.min(body.size_hint().lower() as usize));
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
         bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
         if bytes.len() > bytes_max {

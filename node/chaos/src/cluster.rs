@@ -85,6 +85,8 @@ struct Launcher {
     binary: PathBuf,
     args: Vec<String>,
     data: PathBuf,
+    /// The remote store, for the application's tiered topics.
+    store: PathBuf,
     log: PathBuf,
     ports: Rc<Ports>,
     relay: Rc<Relay>,
@@ -96,6 +98,7 @@ impl Launcher {
         let log = File::options().create(true).append(true).open(&self.log)?;
         let mut command = process::seedlog(&self.binary);
         command.args(&self.args).arg("--data").arg(&self.data);
+        command.arg("--remote-store").arg(&self.store);
         command
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -213,6 +216,8 @@ impl Cluster {
             scratch::token()?,
             Vec::from_iter(voters).join(",")
         );
+        let store = paths.data.join("remote");
+        fs::create_dir_all(&store).map_err(ChaosError::io(store.display()))?;
         let mut brokers = Vec::new();
         for (node, ports) in ports.iter().enumerate() {
             let own = format!(
@@ -234,6 +239,7 @@ impl Cluster {
                 binary: paths.binary.clone(),
                 args: args.map(String::from).collect(),
                 data: paths.data.join(format!("n{node}")),
+                store: store.clone(),
                 log: paths.logs.join(format!("n{node}.log")),
                 ports: ports.clone(),
                 relay: relay.clone(),

@@ -327,6 +327,12 @@ impl Exporter {
                 partition.end
             ));
         }
+        if let Some(first) = partition.archive_start {
+            self.note(&format!(
+                "{name}: offsets {first} to {} are only in the remote store, and are left out; `seedlog tier restore` reads them",
+                partition.start - 1
+            ));
+        }
         if odd_names > 0 {
             self.note(&format!(
                 "{name}: {odd_names} records have a header name that is not UTF-8; its bad bytes became U+FFFD"

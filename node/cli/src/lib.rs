@@ -33,6 +33,7 @@ mod recover;
 mod schema;
 mod serve;
 mod target;
+mod tier;
 mod topic;
 mod txn;
 mod user;
@@ -117,6 +118,8 @@ enum Command {
         #[command(flatten)]
         printing: OutputFlags,
     },
+    /// List and verify the archives of tiered topics in a remote store, and restore a topic from one.
+    Tier(tier::Tier),
     /// Show a cluster's health, members and configs, and move its partitions.
     Cluster(Cluster),
     /// List, describe, reset and delete consumer groups and share groups.
@@ -263,6 +266,7 @@ fn run_command() -> ExitCode {
         Command::Bench { command } => bench::run(&command),
         Command::Cluster(options) => cluster::run(&options),
         Command::Group { command, printing } => group::run(&command, printing.output()),
+        Command::Tier(options) => tier::run(&options),
         Command::Txn(it) => it.run(txn::run),
         Command::User(it) => it.run(user::run),
         Command::Acl(it) => it.run(acl::run),

@@ -51,6 +51,8 @@ struct Row {
     former: Vec<NodeId>,
     replicas: Vec<NodeId>,
     held: Option<Held>,
+    /// The end of its archive, as far as the survivor knows.
+    archived_end: Option<i64>,
 }
 
 impl Loss {
@@ -80,6 +82,10 @@ impl Row {
             former: before.replicas.clone(),
             replicas: after_recovery(image, survivor.node, lost, before).replicas,
             held: survivor.replicas.get(&id).copied(),
+            archived_end: image
+                .archives()
+                .of_topic(id.topic)
+                .map(|it| it.pointer(id.index).map_or(0, |it| it.end)),
         })
     }
 
@@ -89,9 +95,14 @@ impl Row {
             format!("from offset {} on", it.end)
         });
         let text = match self.loss {
+            Loss::All if self.archived_end.is_some() => "loses the records on its disks".into(),
             Loss::All => "loses ALL its records".into(),
             Loss::OutOfSync => format!("probably loses acknowledged records {end}"),
             Loss::InSync => format!("may lose records {end}, if the lost nodes went on alone"),
+        };
+        let text = match self.archived_end {
+            Some(end) => format!("{text}; keeps what was uploaded, at least up to offset {end}"),
+            None => text,
         };
         let text = match self.replicas.len() {
             1 => text,

@@ -25,6 +25,7 @@ pub const CHUNK_SIZE: usize = 200;
 
 /// The line with which a broker reports a full disk, in the error message of a successful DescribeCluster.
 pub const DISK_FULL: &str = "the disk is full";
+pub const REMOTE_STORE_FAILED: &str = "the remote store has failed";
 
 /// Unwraps a response of the API `$api`, or returns an error.
 #[macro_export]
@@ -134,6 +135,8 @@ pub struct BrokerProblems {
     /// While the broker has no controller: a sentence that names the missing voters.
     pub outage: Option<String>,
     pub is_disk_full: bool,
+    /// The broker has failed to use the remote store within about a minute.
+    pub has_remote_failure: bool,
 }
 
 impl BrokerProblems {
@@ -143,6 +146,7 @@ impl BrokerProblems {
         BrokerProblems {
             outage: line(NO_CONTROLLER).map(String::from),
             is_disk_full: line(DISK_FULL).is_some(),
+            has_remote_failure: line(REMOTE_STORE_FAILED).is_some(),
         }
     }
 }

@@ -166,7 +166,7 @@ fn meaning(code: ErrorCode) -> Option<&'static str> {
             "the timeout exceeds the broker's transaction.max.timeout.ms"
         }
         ErrorCode::TransactionalIdNotFound => "no coordinator knows this id",
-        ErrorCode::KafkaStorageError => "the broker cannot read or write its disk",
+        ErrorCode::KafkaStorageError => "the broker cannot use its disk or the remote store",
         ErrorCode::TopicAuthorizationFailed
         | ErrorCode::GroupAuthorizationFailed
         | ErrorCode::ClusterAuthorizationFailed

@@ -11,6 +11,7 @@
 #![allow(missing_docs, reason = "the crate offers no API")]
 
 pub mod access;
+pub mod archives;
 pub mod clock;
 pub mod cluster;
 pub mod connection;

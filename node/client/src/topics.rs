@@ -138,7 +138,13 @@ pub fn isolated_offsets(
         let topics = response!(ListOffsets, client.call(&request)?).topics;
         let mut offsets = BTreeMap::new();
         for it in topics.into_iter().flat_map(|topic| topic.partitions) {
-            check_code(it.error, &format!("offsets of {name}/{}", it.index), None)?;
+            match check_code(it.error, &format!("offsets of {name}/{}", it.index), None) {
+                // A search by time may have met a slow remote store.
+                Err(error) if it.error == ErrorCode::KafkaStorageError => {
+                    return Err(error.retriable());
+                }
+                checked => checked?,
+            }
             offsets.insert(it.index, it.offset);
         }
         Ok(offsets)

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use rustls::Connection;
 use seedlog_core::api::{AclOperation, AclResourceType, Request, Response};
 use seedlog_core::contract::peer::{Datagram, Proxied};
-use seedlog_core::contract::{Input, Origin};
+use seedlog_core::contract::{Input, Origin, RemoteOpId, RemoteResult};
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::{AuthorizerMode, DeadLetterConfig};
 use seedlog_core::principal::{Identity, Principal};
@@ -30,6 +30,8 @@ pub enum Event {
     Input(Input),
     /// A datagram from another broker. Dropping the permit frees its bytes in the link's receive budget.
     Peer(Box<Datagram>, OwnedSemaphorePermit),
+    /// The result of an operation on the remote store.
+    Remote(RemoteOpId, RemoteResult),
     /// A client connected.
     Accepted(Box<Accepted>),
     /// A query from the metrics port or the bootstrap.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use seedlog_client::cluster::DISK_FULL;
+use seedlog_client::cluster::{DISK_FULL, REMOTE_STORE_FAILED};
 use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
@@ -17,6 +17,9 @@ use crate::metrics::cluster::ClusterMetrics;
 use crate::metrics::registry::RegistryMetrics;
 use crate::metrics::security::SecurityMetrics;
 use crate::space::DiskSpace;
+
+/// How long a failure of the remote store is reported. A shard tries again within 30 s, and waits for as long.
+const REMOTE_FAILURE_LASTS: Duration = Duration::from_secs(65);
 
 /// The links to the other nodes.
 pub trait PeerLinks: Debug + Send + Sync {
@@ -50,6 +53,8 @@ pub struct Status {
     pub space: DiskSpace,
     /// The number of shards that are out of space.
     pub full_shards: AtomicUsize,
+    /// When a shard last failed to use the remote store.
+    pub remote_failed_at: watch::Sender<Option<Instant>>,
     /// `max.connections`, or fewer if file descriptors are short.
     pub sockets: AtomicUsize,
     /// The open client connections.
@@ -107,9 +112,12 @@ impl Status {
         match response {
             Response::DescribeCluster(it) if it.error == ErrorCode::None => {
                 let outage = self.outage.borrow().clone();
+                let failed_at = *self.remote_failed_at.borrow();
+                let has_failed = failed_at.is_some_and(|it| it.elapsed() < REMOTE_FAILURE_LASTS);
                 let problems = outage
                     .into_iter()
-                    .chain(self.is_disk_full().then(|| DISK_FULL.into()));
+                    .chain(self.is_disk_full().then(|| DISK_FULL.into()))
+                    .chain(has_failed.then(|| REMOTE_STORE_FAILED.into()));
                 it.error_message = problems.reduce(|first, rest| first + "\n" + &rest);
             }
             other => self.space.fill_in(other),

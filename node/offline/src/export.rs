@@ -40,6 +40,8 @@ pub struct Partition {
     pub high_watermark: i64,
     /// The replica had left the ISR, so it may lack acknowledged records.
     pub is_out_of_sync: bool,
+    /// The records from this offset up to `start` are only in the remote store.
+    pub archive_start: Option<i64>,
 }
 
 /// What a directory holds.
@@ -193,6 +195,11 @@ fn partition_of(log: &Log, image: &Image, me: NodeId) -> Partition {
         end: log.end(),
         high_watermark: if is_sole { log.end() } else { log.committed() },
         is_out_of_sync: state.is_some_and(|it| !it.isr.contains(&me) && !it.elr.contains(&me)),
+        archive_start: image
+            .archives()
+            .pointer(log.id())
+            .map(|it| it.start)
+            .filter(|it| *it < log.start()),
     }
 }
 
@@ -212,6 +219,7 @@ fn open_format_2(data_dir: &DataDir) -> Result<(Logs, Catalog), CheckError> {
             end: log.end,
             high_watermark: log.end,
             is_out_of_sync: false,
+            archive_start: None,
         };
         catalog.add(&log.dir, partition);
     }
@@ -236,6 +244,7 @@ mod tests {
                 end: 0,
                 high_watermark: 0,
                 is_out_of_sync: false,
+                archive_start: None,
             };
             catalog
                 .add(&format!("topics/{name}-0.ff"), partition)

@@ -49,6 +49,7 @@ use crate::lifecycle::Run;
 use crate::logins;
 use crate::options::Options;
 use crate::peers::{self, Peers};
+use crate::remote::RemoteLink;
 use crate::shard_loop::{self, ShardContext};
 use crate::shutdown::Shutdown;
 use crate::signals::{Signals, survive_file_size_limit};
@@ -285,18 +286,19 @@ impl Shards {
         let work = cpu_pool::start(&sends).map_err(ServerError::cannot("start a thread"))?;
         let logins = logins::start(&sends, options.tokens.clone())
             .map_err(ServerError::cannot("start a thread"))?;
+        let store = options.start_store(data_dir, running)?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
             let config = shard_config(data_dir, shard, wanted, running, options.journal_bytes);
             let config = options.applied_to(config, listeners);
             let queue = sends[usize::from(shard)].clone();
-            let disk = start_disk(data_dir, &config, files.per_thread, queue, &device)?;
             let context = ShardContext {
                 events,
                 shards: sends.clone(),
                 peers: peers.clone(),
                 label: options.label(),
-                disk,
+                remote: RemoteLink::new(store.clone(), queue.clone(), &handle, options.label()),
+                disk: start_disk(data_dir, &config, files.per_thread, queue, &device)?,
                 work: work.clone(),
                 logins: logins.clone(),
                 halted: halted.clone(),

@@ -8,7 +8,7 @@
 //! | [`PROCESS`] | Stamps, lock, listener, standard streams, the main runtime |
 //! | [`PER_SHARD`] per shard | Its runtime, its disk threads, its journal and checkpoints |
 //! | [`TO_WRITE_THROUGH`] per data shard | The write-through threads |
-//! | A quarter of the rest, up to [`SEGMENTS_MAX`] | Open segments and batch indexes, split evenly between the background threads. The metadata shard has none, and deletion takes their part. The schema registry takes its pipes from here. |
+//! | A quarter of the rest, up to [`SEGMENTS_MAX`] | Open segments and batch indexes, split evenly between the background threads. The metadata shard has none, and deletion takes their part. The schema registry's pipes and the remote store's files or sockets come from here. |
 //! | The remainder | Client sockets |
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

@@ -21,6 +21,8 @@ pub enum ServerError {
     #[error(transparent)]
     Listener(#[from] ListenerError),
     #[error(transparent)]
+    RemoteStore(#[from] seedlog_remote::flags::OpenError),
+    #[error(transparent)]
     Random(#[from] RandomError),
     #[error("cannot listen on {address}: {source}{}", port_advice(source))]
     Listen {

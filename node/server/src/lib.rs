@@ -23,6 +23,7 @@ pub mod options;
 pub mod panics;
 pub mod peers;
 mod proxy;
+mod remote;
 mod reporter;
 mod shard_loop;
 mod shutdown;

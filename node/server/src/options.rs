@@ -11,10 +11,13 @@ use seedlog_base::config::listeners::Listener;
 use seedlog_base::config::settings::BrokerSettings;
 use seedlog_base::config::tls::Tls;
 use seedlog_core::config::{ClientListener, Config};
+use seedlog_core::contract::RemoteConfig;
 use seedlog_core::ids::NodeId;
 use seedlog_disk::data_dir::DataDir;
 use seedlog_disk::shard_config::JournalSize;
 use seedlog_handle::metrics::options::SeriesLimits;
+use seedlog_remote::store::Store;
+use seedlog_remote::thread::StoreThread;
 
 use crate::descriptors::{Descriptors, raise_open_files};
 use crate::error::ServerError;
@@ -42,6 +45,8 @@ pub struct Options {
     pub data: PathBuf,
     /// Whether the data directory must already hold a broker's data.
     pub must_exist: bool,
+    /// The remote store of tiered topics.
+    pub remote: Option<Remote>,
     /// The number of shards; 0 for one per core, or on a node with a peer port for as many as before. If it differs
     /// from the last start, partitions are resharded first.
     pub shards: u16,
@@ -55,6 +60,14 @@ pub struct Options {
     pub disk_bytes_per_second: Option<u64>,
     /// `None` for `seedlog dev`: node 0, which is the only voter and advertises no address.
     pub cluster: Option<Membership>,
+}
+
+/// The remote store of a broker.
+#[derive(Clone, Debug)]
+pub enum Remote {
+    Given(Store),
+    /// The default of `seedlog dev`: a directory that the broker creates, once its data directory is open.
+    Created(PathBuf),
 }
 
 /// A broker's membership in a cluster.
@@ -127,6 +140,31 @@ impl Options {
                 .map_or(1, |it| u64::from(it.in_process))
     }
 
+    /// The most operations that run on the remote store at once.
+    fn remote_operations(&self) -> u64 {
+        self.remote
+            .as_ref()
+            .map_or(0, |_| (self.open_files() / 64).clamp(1, 64))
+    }
+
+    /// Starts the thread of the remote store, if the broker has one. Also returns the config for `running` data shards.
+    pub fn start_store(
+        &self,
+        data_dir: &DataDir,
+        running: u16,
+    ) -> Result<Option<(StoreThread, RemoteConfig)>, ServerError> {
+        let store = match &self.remote {
+            None => return Ok(None),
+            Some(Remote::Given(store)) => store.clone(),
+            Some(Remote::Created(path)) => Store::in_new_folder(path)?,
+        };
+        let cluster = data_dir.stamp.cluster.to_base64();
+        let thread = StoreThread::start(store, cluster, self.remote_operations() as usize);
+        thread
+            .map(|it| Some((it, self.settings.remote_config(running))))
+            .map_err(ServerError::cannot("start a thread"))
+    }
+
     /// Divides this broker's share of the open file limit for `running` data shards.
     pub fn descriptors(&self, running: u16) -> Result<Descriptors, ServerError> {
         let share = self.open_files();
@@ -140,7 +178,7 @@ impl Options {
                 .map_or(0, |it| peers::descriptors(&it.me, bulk_links));
         let pipes = u64::from(self.has_registry()) * seedlog_http::server::REGISTRY_DESCRIPTORS;
         let files = Descriptors::divide(share.saturating_sub(apart), running + 1)
-            .set_aside(pipes, running + 1);
+            .set_aside(pipes + 2 * self.remote_operations(), running + 1);
         match files.sockets {
             0 => Err(ServerError::TooFewFiles {
                 limit: raise_open_files(),

@@ -38,6 +38,7 @@ use crate::journal_startup::JournalAdmission;
 use crate::logins::Logins;
 use crate::peers::Peers;
 use crate::proxy::{self, Proxy};
+use crate::remote::RemoteLink;
 use crate::reporter::{Reporter, Requester};
 use crate::sockets::{self, ClientSocket, ShardSockets, Tasks};
 
@@ -75,6 +76,7 @@ pub struct ShardContext {
     pub work: crate::cpu_pool::Jobs,
     /// Checks of passwords and tokens.
     pub logins: Logins,
+    pub remote: RemoteLink,
     /// Reports this shard's halt to the main thread.
     pub halted: UnboundedSender<(ShardId, Halt)>,
     /// Reports [`ShardEvent::Ready`] and [`ShardEvent::HandedOver`] to the main thread.
@@ -158,6 +160,7 @@ pub async fn run(
     if context.memory_limit < seedlog_base::memory::SMALL_BELOW && !config.is_quorum() {
         shard.fit_to_memory(context.memory_limit);
     }
+    context.remote.attach_to(&mut shard);
     let mut this = ShardLoop {
         me,
         proxy: Proxy::new(&config, context.handle.clone(), context.peers.clone()),
@@ -257,6 +260,7 @@ impl ShardLoop {
                     self.shard.handle(now, input, out)
                 }
                 Event::Peer(datagram, _permit) => self.handle_datagram(now, datagram, out),
+                Event::Remote(op, result) => self.shard.handle_remote(now, op, result),
                 Event::Query(query) => self.handle_query(now, query, out),
                 Event::Accepted(accepted) => self.accept(now, *accepted, out),
                 Event::Proxy(node, request) => {
@@ -658,6 +662,7 @@ impl ShardLoop {
         for job in out.work.drain(..) {
             self.context.work.send(self.me, job);
         }
+        self.context.remote.dispatch(&mut self.shard);
         for job in out.logins.drain(..) {
             // The thread outlives every sender.
             let _ = self.context.logins.send((self.me, job));

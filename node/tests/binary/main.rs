@@ -38,6 +38,7 @@ mod slips;
 mod sole_voter;
 mod stopping;
 mod systemd;
+mod tiering;
 mod tls;
 mod tokens;
 mod transactions;

@@ -13,7 +13,7 @@ const PLAIN: [(&str, &str); 5] = [
 ];
 
 /// The types of the shard's fields that are not components.
-const NO_COMPONENTS: [&str; 5] = ["Config", "u64", "Instant", "VecDeque", "Option"];
+const NO_COMPONENTS: [&str; 6] = ["Config", "bool", "u64", "Instant", "VecDeque", "Option"];
 
 /// The name and the code of every `struct` or `impl` in a file. An item ends with a brace at the start of a line.
 fn items<'a>(text: &'a str, keyword: &str) -> Vec<(&'a str, Vec<&'a str>)> {

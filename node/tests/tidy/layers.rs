@@ -9,7 +9,7 @@ use crate::repository::{File, assert_none, code, node_crates, root, samples, sou
 /// The top modules of core, from the bottom up. A module may import only those before it.
 const CORE: &str = "planted ids dense principal time timers seed error_code disk codec secret sasl batch work api limits pools \
     config image authorizer balance format contract log turn partition ledger metadata datagrams group transaction access storage \
-    replication broker quorum requests share gateway shard decoders search legacy";
+    replication broker quorum tier requests share gateway shard decoders search legacy";
 
 /// Finds imports of a module that is not lower in `order`, and modules that `order` lacks.
 fn upward_imports(package: &str, order: &str, files: &[File]) -> Vec<String> {
@@ -87,6 +87,43 @@ fn the_modules_of_core_import_downwards() {
     assert_none(upward_imports("core", CORE, &sources("core/src/")));
 }
 
+/// The files that may use the start of a log on the disk, and how often. Clients see `Replica::start`, which is lower in a
+/// tiered topic.
+const LOCAL_STARTS: [(&str, usize); 2] = [
+    ("core/src/requests/fetch/cold_reads.rs", 3),
+    ("core/src/requests/query/admin.rs", 3),
+];
+
+fn local_starts(files: &[File]) -> Vec<String> {
+    let is_use = |line: &&str| {
+        (line.contains("log.start()") || line.contains("log().start()"))
+            && !line.contains("planted!")
+    };
+    let allowed = |path: &str| {
+        LOCAL_STARTS
+            .iter()
+            .find(|it| it.0 == path)
+            .map_or(0, |it| it.1)
+    };
+    let wrong = files.iter().filter(|(path, text)| {
+        !path.contains("tests") && code(text).filter(is_use).count() > allowed(path)
+    });
+    wrong
+        .map(|(path, _)| format!("{path}: uses `Log::start`, and not `Replica::start`"))
+        .collect()
+}
+
+#[test]
+fn clients_get_the_start_of_the_whole_log() {
+    for prefix in [
+        "core/src/requests/",
+        "core/src/share/",
+        "core/src/quorum/lease.rs",
+    ] {
+        assert_none(local_starts(&sources(prefix)));
+    }
+}
+
 #[test]
 fn each_rule_sees_a_fault() {
     let faults = |path, text| upward_imports("x", "low high", &samples(&[(path, text)])).len();
@@ -94,6 +131,7 @@ fn each_rule_sees_a_fault() {
     assert_eq!(faults("x/src/low/a.rs", "use crate::high::A;"), 1);
     assert_eq!(faults("x/src/low.rs", "// See crate::high::A."), 0);
     assert_eq!(faults("x/src/new.rs", ""), 1);
+    assert_eq!(local_starts(&samples(&[("a.rs", "log.start()")])).len(), 1);
     assert_eq!(
         wrong_dependencies("core", "seedlog-net.workspace = true"),
         ["core -> net"]

@@ -8,6 +8,7 @@ use seedlog_core::config::{
     Config, Settings, TRANSACTION_CONNECTION_CHECK, TopicDefaults, boolean, check_batch_size,
     number,
 };
+use seedlog_core::contract::RemoteConfig;
 use seedlog_core::image::{broker_name_of, is_cluster_config};
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
@@ -26,6 +27,9 @@ const IDLE: &str = "connections.max.idle.ms";
 const JOURNAL_MEMORY: &str = "journal.memory.bytes";
 const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
 const MEMORY_LIMIT: &str = "memory.limit.bytes";
+const REMOTE_CACHE: &str = "remote.cache.bytes";
+const UPLOAD_INTERVAL: &str = "remote.upload.interval.ms";
+const OBJECT_BYTES: &str = "remote.object.bytes";
 const PRINCIPAL_RULES: &str = "ssl.principal.mapping.rules";
 
 /// The default of `fetch.max.bytes`. Kafka's is 55 MiB, but librdkafka reads smaller responses faster: it takes one
@@ -78,6 +82,9 @@ pub struct BrokerSettings {
     request_max_bytes: Option<usize>,
     journal_memory_bytes: Option<u64>,
     memory_limit: u64,
+    remote_cache_bytes: Option<u64>,
+    remote_object_bytes: Option<u64>,
+    upload_interval_ms: u64,
     limits: Limits,
     settings: Settings,
     /// `ssl.principal.mapping.rules`.
@@ -133,6 +140,9 @@ impl BrokerSettings {
             request_max_bytes: None,
             journal_memory_bytes: None,
             memory_limit: memory::limit(),
+            remote_cache_bytes: None,
+            remote_object_bytes: None,
+            upload_interval_ms: RemoteConfig::default().upload_interval_ms,
             limits: Limits::DEFAULT,
             settings: Settings::DEFAULT,
             principal_rules: PrincipalRules::default(),
@@ -168,6 +178,9 @@ impl BrokerSettings {
                 );
                 self.memory_limit = within(64 << 20..=i64::MAX as u64).map_err(|_| invalid(why))?
             }
+            REMOTE_CACHE => self.remote_cache_bytes = Some(within(1 << 20..=1 << 40)?),
+            OBJECT_BYTES => self.remote_object_bytes = Some(within(1 << 10..=1 << 30)?),
+            UPLOAD_INTERVAL => self.upload_interval_ms = within(1..=i64::MAX as u64)?,
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
             PRINCIPAL_RULES => {
                 self.principal_rules =
@@ -231,6 +244,23 @@ impl BrokerSettings {
             ..sized
         };
         limits.for_shards(shards)
+    }
+
+    /// The sizes and intervals of tiered storage on each shard.
+    pub fn remote_config(&self, shards: u16) -> RemoteConfig {
+        let mut config = RemoteConfig::default();
+        // The caches of all shards take at most an eighth of the memory, and so do the three objects that each uploads.
+        let share = self.memory_limit / 8 / u64::from(shards.max(1));
+        let size =
+            |full, most: u64| pools::size_within(self.memory_limit, full).min(most.max(1 << 20));
+        config.cache_bytes = self
+            .remote_cache_bytes
+            .unwrap_or(size(config.cache_bytes, share));
+        config.object_bytes = self
+            .remote_object_bytes
+            .unwrap_or(size(config.object_bytes, share / 3));
+        config.upload_interval_ms = self.upload_interval_ms;
+        config
     }
 
     /// Applies the settings to a shard's config.
@@ -308,7 +338,29 @@ impl BrokerSettings {
             .map(|it| (it.name, it.default.to_string(), it.documentation));
         let of_topics =
             TopicDefaults::LIST.map(|(name, default, meaning)| (name, default.into(), meaning));
+        let own = own.into_iter().chain(BrokerSettings::of_tiering());
         of_topics.into_iter().chain(own).chain(settings).collect()
+    }
+
+    fn of_tiering() -> [(&'static str, String, &'static str); 3] {
+        let config = RemoteConfig::default();
+        [
+            (
+                OBJECT_BYTES,
+                config.object_bytes.to_string(),
+                "A partition of a tiered topic uploads an object once it has this many new bytes. Less with little memory.",
+            ),
+            (
+                UPLOAD_INTERVAL,
+                config.upload_interval_ms.to_string(),
+                "After this time it uploads its new records at any size. A restore lacks at most that much.",
+            ),
+            (
+                REMOTE_CACHE,
+                config.cache_bytes.to_string(),
+                "Each shard's memory for what it reads from the remote store. Less with little memory.",
+            ),
+        ]
     }
 
     /// Formats [`BrokerSettings::list`] for `--help`.

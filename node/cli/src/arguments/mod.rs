@@ -195,6 +195,10 @@ impl Arguments {
         command: &Command,
         environment: &Environment,
     ) -> Result<(), ArgumentError> {
+        if self.commands.len() > 2 && flag(command, "remote-store").is_some_and(|it| !self.has(it))
+        {
+            self.add(command, variables::for_store(environment, command)?)?;
+        }
         if flag(command, "profile").is_some() && !command.has_subcommands() {
             return self.complete_client(command, environment);
         }

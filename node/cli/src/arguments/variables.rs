@@ -72,6 +72,17 @@ pub fn for_client(environment: &Environment) -> Result<Source, ArgumentError> {
     Ok(source)
 }
 
+/// Reads a broker's variables for the remote store, for a command that opens the same.
+pub fn for_store(environment: &Environment, command: &Command) -> Result<Source, ArgumentError> {
+    let mut source = Source::default();
+    for (long, _) in flags(command).filter(|it| it.0.starts_with("remote-")) {
+        if let Some((name, value)) = environment.get_key_value(&variable(long)) {
+            source.push(Key::Flag(long.into()), text(name, value)?, name);
+        }
+    }
+    Ok(source)
+}
+
 /// Reads the variables for these commands' flags and for the settings, and warns about unknown ones.
 pub fn for_broker(
     environment: &Environment,

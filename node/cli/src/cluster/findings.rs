@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_base::logging::quorum::NO_CONTROLLER;
+use seedlog_client::archives::adopting;
 use seedlog_client::cluster::{self, CHUNK_SIZE, Partitions, is_unreadable};
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::queues;
@@ -11,7 +12,7 @@ use seedlog_client::{groups, http};
 use seedlog_core::api::DescribedQuorum;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::OFFSETS_TOPIC;
+use seedlog_core::image::{ARCHIVE_ADOPTING, OFFSETS_TOPIC};
 use seedlog_net::consumer::Offsets;
 
 use super::status::{Unhealthy, troubles};
@@ -31,6 +32,7 @@ pub enum Kind {
     DiskFull,
     Damaged,
     UnderReplicated,
+    RemoteStore,
     GroupLag,
 }
 
@@ -46,6 +48,7 @@ impl Kind {
             Kind::DiskFull => "disk-full",
             Kind::Damaged => "damaged",
             Kind::UnderReplicated => "under-replicated",
+            Kind::RemoteStore => "remote-store",
             Kind::GroupLag => "group-lag",
         }
     }
@@ -121,6 +124,7 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
     let (mut found, full) = of_nodes(client, &quorum)?;
     let all = cluster::partitions(client)?;
     found.extend(of_partitions(&troubles(client, &all, &targets)?, &full));
+    found.extend(adopting_partitions(client, &all)?);
     let lagging = if found.iter().any(|it| it.kind == Kind::NoController) {
         Err(NO_CONTROLLER.into())
     } else {
@@ -138,6 +142,24 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
         )),
     });
     Ok(found)
+}
+
+/// These partitions have a leader in the metadata, but it serves nobody.
+fn adopting_partitions(
+    client: &mut Client,
+    all: &Partitions,
+) -> Result<Option<Finding>, ClientError> {
+    let by_topic = cluster::config(client, all, ARCHIVE_ADOPTING)?;
+    let each = by_topic.iter().flat_map(|(topic, value)| {
+        adopting(value)
+            .into_iter()
+            .map(move |it| format!("{topic}/{it}"))
+    });
+    Ok(Finding::about(
+        Kind::Offline,
+        "partitions whose leaders must first read the remote store",
+        each.collect(),
+    ))
 }
 
 /// Returns the problems of whole nodes, and the brokers whose disks are full.
@@ -168,6 +190,10 @@ fn of_nodes(
                         .outage
                         .map(|it| Finding::new(Kind::NoController, it)),
                 );
+                found.extend(problems.has_remote_failure.then(|| {
+                    let message = format!("{name} has failed to use the remote store within the last minute; its log says why");
+                    Finding::new(Kind::RemoteStore, message)
+                }));
                 if problems.is_disk_full {
                     found.push(Finding::new(
                         Kind::DiskFull,
@@ -358,6 +384,11 @@ pub fn of_node(address: &str) -> Result<Vec<Finding>, ClientError> {
             Kind::Damaged,
             "seedlog_broker_faulty_replicas",
             "replicas with records that this node cannot read",
+        ),
+        (
+            Kind::RemoteStore,
+            "seedlog_remote_stalled_partitions",
+            "partitions that this node cannot upload",
         ),
     ];
     for (kind, metric, message) in PARTITION_STATES.into_iter().chain(others) {

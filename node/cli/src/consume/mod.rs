@@ -27,7 +27,7 @@ use seedlog_client::topics::{
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
-use seedlog_net::consumer::read_partition;
+use seedlog_net::consumer::{TopicPartition, read_partition};
 use seedlog_net::records::Record;
 
 use crate::error::CommandError;
@@ -41,7 +41,7 @@ use member::GroupMember;
 pub use options::Consume;
 #[cfg(test)]
 use reader::report_error;
-use reader::{IDLE, Printed, Reader, check_output_open, unreadable, watch_signals};
+use reader::{IDLE, Printed, Reader, Remedy, check_output_open, unreadable, watch_signals};
 
 /// The interval at which the consumer checks for added partitions.
 const METADATA_REFRESH: Duration = Duration::from_secs(30);
@@ -398,14 +398,14 @@ fn result_of(
             options.filter.as_ref().filter(|_| !options.decode),
         );
         result.has_failure |= outcome.is_err();
+        let remedy = || Remedy::of(client, TopicPartition::new(&topic.name, part.index), offset);
         match outcome {
             Ok(part) => {
                 repairs.end(part.index);
                 result.partitions.push(part)
             }
             Err(failure)
-                if client.is_of_cluster()
-                    && repairs.awaits(part.index, offset, &failure, Instant::now()) => {}
+                if repairs.awaits(part.index, offset, &failure, Instant::now(), remedy) => {}
             Err(failure) if failure.retry_for > Duration::ZERO => return Err(failure),
             Err(failure) => _ = result.error.get_or_insert(failure),
         }

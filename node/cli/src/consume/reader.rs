@@ -9,12 +9,13 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
+use seedlog_client::archives::is_archived;
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{LATEST, describe_partitions, isolated_offsets};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::consumer::ReadError;
+use seedlog_net::consumer::{ReadError, TopicPartition};
 
 use super::options::Consume;
 use crate::advice::with_advice;
@@ -24,25 +25,67 @@ use crate::schema::records::RecordDecoder;
 
 /// How long the consumer waits for an unreadable offset. A cluster repairs the leader's log, or elects another leader.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for an archived offset. A broker gives up on a Get after 30 s, and then tries again.
+const STORE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// The pause of a consumer that has nothing to read.
 pub const IDLE: Duration = Duration::from_millis(100);
 
-/// For each partition, the offset that could not be read, and the time of the first failure.
+/// An offset that could not be read.
+#[derive(Debug)]
+struct Wait {
+    offset: i64,
+    until: Instant,
+}
+
+/// The partitions that wait for a repair, or for the remote store.
 #[derive(Debug, Default)]
-pub struct Repairs(BTreeMap<i32, (i64, Instant)>);
+pub struct Repairs(BTreeMap<i32, Wait>);
+
+/// What may make an offset readable again.
+#[derive(Clone, Copy, Debug)]
+pub enum Remedy {
+    None,
+    Repair,
+    RemoteStore,
+}
+
+impl Remedy {
+    pub fn of(client: &mut Client, partition: TopicPartition, offset: i64) -> Remedy {
+        if is_archived(client, partition, offset) {
+            Remedy::RemoteStore
+        } else if client.is_of_cluster() {
+            Remedy::Repair
+        } else {
+            Remedy::None
+        }
+    }
+}
 
 impl Repairs {
-    /// Whether the consumer should keep waiting for a repair after this error. Other partitions are read meanwhile.
-    pub fn awaits(&mut self, index: i32, offset: i64, failure: &ClientError, now: Instant) -> bool {
+    /// Whether the consumer should keep waiting after this error. Other partitions are read meanwhile.
+    pub fn awaits(
+        &mut self,
+        index: i32,
+        offset: i64,
+        failure: &ClientError,
+        now: Instant,
+        remedy: impl FnOnce() -> Remedy,
+    ) -> bool {
         if failure.code() != ErrorCode::KafkaStorageError {
             return false;
         }
-        if self.0.get(&index).is_none_or(|it| it.0 != offset) {
-            report_error(&format!("{}; waiting for its repair", with_advice(failure)));
-            self.0.insert(index, (offset, now));
+        if self.0.get(&index).is_none_or(|it| it.offset != offset) {
+            let (awaited, timeout) = match remedy() {
+                Remedy::None => return false,
+                Remedy::Repair => ("its repair", REPAIR_TIMEOUT),
+                Remedy::RemoteStore => ("the remote store", STORE_TIMEOUT),
+            };
+            report_error(&format!("{}; waiting for {awaited}", with_advice(failure)));
+            let until = now + timeout;
+            self.0.insert(index, Wait { offset, until });
         }
-        now < self.0[&index].1 + REPAIR_TIMEOUT
+        now < self.0[&index].until
     }
 
     /// Ends the wait for a partition that could be read.
@@ -142,10 +185,15 @@ mod tests {
         let (mut repairs, now) = (Repairs::default(), Instant::now());
         let [damaged, other] = [ErrorCode::KafkaStorageError, ErrorCode::CorruptMessage]
             .map(|it| ClientError::broker(it, "", None));
-        assert!(!repairs.awaits(0, 5, &other, now));
-        assert!(repairs.awaits(0, 5, &damaged, now));
-        let later = [(1, 5), (0, 5), (0, 6)]
-            .map(|it| repairs.awaits(it.0, it.1, &damaged, now + REPAIR_TIMEOUT));
-        assert_eq!(later, [true, false, true]);
+        assert!(!repairs.awaits(0, 5, &other, now, || Remedy::Repair));
+        assert!(repairs.awaits(0, 5, &damaged, now, || Remedy::Repair));
+        assert!(repairs.awaits(2, 5, &damaged, now, || Remedy::RemoteStore));
+        assert!(!repairs.awaits(3, 5, &damaged, now, || Remedy::None));
+        let later = [(1, 5), (0, 5), (0, 6), (2, 5)].map(|it| {
+            repairs.awaits(it.0, it.1, &damaged, now + REPAIR_TIMEOUT, || {
+                Remedy::Repair
+            })
+        });
+        assert_eq!(later, [true, false, true, true]);
     }
 }

@@ -11,7 +11,7 @@ use seedlog_base::{os, random};
 use seedlog_core::ids::NodeId;
 use seedlog_disk::data_dir::stamp_of;
 use seedlog_server::broker;
-use seedlog_server::options::{Membership, Options};
+use seedlog_server::options::{Membership, Options, Remote};
 use seedlog_server::peers::{Identity, PeerTls};
 use tracing::Level;
 
@@ -105,6 +105,9 @@ fn add_listeners(
 /// Runs `dev`.
 pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
     let mut options = given.flags.options(arguments, given.must_exist)?;
+    options
+        .remote
+        .get_or_insert(Remote::Created(options.data.join("remote")));
     let has_console = add_listeners(&given.ports, given.brokers, &mut options)?;
     let mut all = if given.brokers == 1 {
         let inside = (1..)

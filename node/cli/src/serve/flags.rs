@@ -12,7 +12,9 @@ use seedlog_base::logging::writer::{LogLevel, LogOptions, Style};
 use seedlog_disk::data_dir;
 use seedlog_disk::shard_config::JournalSize;
 use seedlog_handle::metrics::options::{Detail, SeriesLimits};
-use seedlog_server::options::Options;
+use seedlog_remote::flags::RemoteFlags;
+use seedlog_remote::store::Store;
+use seedlog_server::options::{Options, Remote};
 
 use super::security::SecurityFlags;
 use crate::arguments::Arguments;
@@ -50,6 +52,8 @@ pub struct BrokerFlags {
     listeners: Vec<Listener>,
     #[command(flatten)]
     security: SecurityFlags,
+    #[command(flatten)]
+    remote: RemoteFlags,
     /// Data directory. The default is ./seedlog-data.
     #[arg(long)]
     pub data: Option<PathBuf>,
@@ -118,6 +122,7 @@ impl BrokerFlags {
             lag_warning: Duration::from_secs(self.lag_warning_seconds.into()),
             data: self.data.unwrap_or("./seedlog-data".into()),
             must_exist,
+            remote: Store::open(&self.remote)?.map(Remote::Given),
             cluster: None,
             shards: self.shards,
             journal_bytes: JournalSize {

@@ -1,10 +1,12 @@
 //! `seedlog topic`: lists, creates, describes, trims and deletes topics.
 
 mod alter;
+mod archive;
 pub mod names;
+mod sizes;
 mod trim;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
 use bytesize::ByteSize;
@@ -26,6 +28,7 @@ use crate::error::CommandError;
 use crate::output::{Output, counted, ids, json_ids, or_dash, print_json, print_line, print_table};
 use crate::target::Target;
 use alter::Alter;
+use sizes::partition_sizes;
 
 /// The internal topics, with what their deletion destroys.
 const INTERNAL: [(&str, &str); 3] = [
@@ -173,32 +176,6 @@ fn list(target: &Target, patterns: &[String], output: Output) -> Result<(), Comm
     print_table(["NAME", "PARTITIONS", "REPLICAS", "SIZE"], rows)
 }
 
-/// The size of each partition's largest replica, among the brokers that respond.
-fn partition_sizes(client: &mut Client, topics: &[TopicMetadata]) -> BTreeMap<(String, i32), u64> {
-    let partitions = topics.iter().flat_map(|it| &it.partitions);
-    let up = partitions.flat_map(|it| {
-        it.replicas
-            .iter()
-            .filter(|node| !it.offline_replicas.contains(node))
-    });
-    let request = Request::DescribeLogDirs(DescribeLogDirsRequest { topics: None });
-    let mut sizes = BTreeMap::new();
-    for node in BTreeSet::from_iter(up) {
-        let Ok(Response::DescribeLogDirs(response)) = client.call_at(*node, &request) else {
-            continue;
-        };
-        for topic in response.dirs.iter().flat_map(|it| &it.topics) {
-            for it in &topic.partitions {
-                let size = sizes
-                    .entry((topic.topic.name.clone(), it.index))
-                    .or_insert(0);
-                *size = u64::try_from(it.size).unwrap_or(0).max(*size);
-            }
-        }
-    }
-    sizes
-}
-
 fn remove(
     target: &Target,
     words: &[String],
@@ -250,6 +227,8 @@ fn describe(
     // A partition without a leader is what an operator most needs to see.
     let mut led = topic.clone();
     led.partitions.retain(|it| it.leader.0 >= 0);
+    let mut configs = topic_configs(client, name)?;
+    let tiers = archive::Tiers::of(client, &mut led, &configs)?;
     let (starts, ends) = (
         offsets(client, &led, EARLIEST)?,
         offsets(client, &led, LATEST)?,
@@ -260,14 +239,16 @@ fn describe(
         ends,
     };
     if output == Output::Json {
-        return print_json(&description.json(&topic_configs(client, name)?));
+        let mut json = description.json(&configs);
+        tiers.iter().for_each(|it| json["archive"] = it.json());
+        return print_json(&json);
     }
     print_line(&format!("{name}  id={}", description.topic.id.to_base64()))?;
     match output {
         Output::Terminal => description.print_table()?,
         _ => description.print_lines()?,
     }
-    let mut configs = topic_configs(client, name)?;
+    tiers.iter().try_for_each(|it| it.print(output))?;
     configs.retain(|it| all || it.source == SOURCE_TOPIC);
     let rows = (configs.iter()).map(|it| {
         [

@@ -18,4 +18,5 @@ pub mod scrape;
 pub mod security;
 pub mod shard_queries;
 pub mod syncs;
+mod tiers;
 pub mod transactions;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use seedlog_base::logging::quorum::Heartbeats;
-use seedlog_core::contract::{JournalReport, QueueReport};
+use seedlog_core::contract::{JournalReport, QueueReport, TierReport};
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::{Image, PartitionState};
 use seedlog_core::partition::Replica;
@@ -72,6 +72,7 @@ pub struct ShardReport {
     pub rebalances: u64,
     pub transactions: TransactionCounts,
     pub queues: QueueReport,
+    pub tiers: TierReport,
     pub replicas: ReplicasReport,
 }
 
@@ -156,7 +157,7 @@ impl ReplicasReport {
                 topic: topic.into(),
                 index,
                 size_bytes: replica.log().size(),
-                start: replica.log().start(),
+                start: replica.start(),
                 high_watermark: replica.high_watermark(),
                 end: replica.log().end(),
                 lags: lags(shard, now, replica, state),
@@ -241,6 +242,7 @@ impl ShardReport {
             rebalances: counters.rebalances,
             transactions: counters.transactions,
             queues: shard.queues(),
+            tiers: shard.tiers(),
             replicas: ReplicasReport::new(shard, image, &counters.requests, limits, now),
         })
     }

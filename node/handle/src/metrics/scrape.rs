@@ -21,11 +21,11 @@ use crate::metrics::groups::{self, GroupReport, GroupSeries};
 use crate::metrics::options::{Detail, SeriesLimits};
 use crate::metrics::page::Page;
 use crate::metrics::process::{write_log, write_process};
-use crate::metrics::queues;
 use crate::metrics::report::{PartitionReport, ReplicasReport, ShardReport};
 use crate::metrics::requests::{RequestCounts, Traffic};
 use crate::metrics::syncs::{KINDS, SyncCounts};
 use crate::metrics::transactions::TransactionCounts;
+use crate::metrics::{queues, tiers};
 use crate::status::Status;
 
 /// How long a scrape waits for the shards' reports, and for the groups. Prometheus gives up after 10 s.
@@ -174,6 +174,7 @@ impl Collector for Scrape {
             self.write_syncs(page)?;
             self.write_replicas(page)?;
             self.write_transactions(page)?;
+            tiers::write(&Vec::from_iter(self.shards.iter().map(|it| it.tiers)), page)?;
             queues::write(
                 &Vec::from_iter(self.shards.iter().map(|it| it.queues)),
                 page,

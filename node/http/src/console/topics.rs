@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_client::archives::TopicArchive;
 use seedlog_client::cluster::{Disk, TopicPartition};
 use seedlog_client::queues::is_share_config;
 use seedlog_client::topics::Isolation::{ReadCommitted, ReadUncommitted};
@@ -89,6 +90,13 @@ pub async fn configs(
     Ok(shown.map(config_json).collect())
 }
 
+async fn archive(survey: &Survey<'_>, name: &str) -> Result<Option<TopicArchive>, ApiError> {
+    let response = survey
+        .ask(survey.node(), TopicArchive::request(name))
+        .await?;
+    Ok(TopicArchive::of(&configs_in(response, name)?))
+}
+
 pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
     let all = survey.partitions(Some(name)).await?;
     let sizes = SizeQuery::new(topic_ref(name), all.keys().map(|it| it.index).collect());
@@ -99,24 +107,34 @@ pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
         known.retain(|key, _| ends.contains_key(key));
         (ends, survey.offsets(&known, LATEST, ReadCommitted).await)
     };
-    let (starts, (ends, stable), disks, troubles, configs) = tokio::join!(
+    let (starts, (ends, stable), disks, troubles, configs, archive) = tokio::join!(
         survey.offsets(&all, EARLIEST, ReadUncommitted),
         ends_and_stable,
         survey.disks(Some(vec![sizes])),
         troubles(survey, &all),
         configs(survey, RESOURCE_TOPIC, name),
+        archive(survey, name),
     );
+    let archive = survey.note("configs", archive).flatten();
     let partitions = all.iter().map(|(key, it)| {
         let mut object = partition_json(it, troubles.get(key).copied());
         object["start"] = offset_json(starts.get(key));
         object["stable"] = offset_json(stable.get(key).min(ends.get(key)));
         object["end"] = offset_json(ends.get(key));
         object["bytes"] = size(&disks, key).into();
+        if let Some((end, bytes)) = archive
+            .as_ref()
+            .and_then(|it| it.partitions.get(&key.index))
+        {
+            (object["archived_end"], object["archived_bytes"]) =
+                (offset_json(Some(end)), (*bytes).into());
+        }
         object
     });
     Ok(json!({
         "is_internal": survey.is_internal(name),
         "partitions": Value::from_iter(partitions),
+        "archive": archive.as_ref().map(|it| json!({"name": it.name, "bytes": it.bytes()})),
         "configs": survey.note("configs", configs),
     }))
 }

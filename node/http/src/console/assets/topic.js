@@ -43,7 +43,11 @@ function partitionsTab(name) {
     numbers('End', (it) => it.end),
     numbers('Size', (it) => it.bytes, size, MINOR),
   ];
-  const view = ({ partitions }) => [
+  const archived = [
+    numbers('Archived to', (it) => it.archived_end, whole, MINOR),
+    numbers('Archived', (it) => it.archived_bytes, size, MINOR),
+  ];
+  const view = ({ partitions, archive }) => [
     h(
       'div.panels',
       ranking(
@@ -56,13 +60,13 @@ function partitionsTab(name) {
     card(
       'Partitions',
       legend(),
-      table(state, columns, partitions, (it) => it.index),
+      table(state, archive ? [...columns, ...archived] : columns, partitions, (it) => it.index),
     ),
   ];
   return { view };
 }
 
-function figures(name, { partitions, configs }) {
+function figures(name, { partitions, configs, archive }) {
   const config = (key) => configs?.find((it) => it.name === key)?.value;
   const troubled = partitions.filter((it) => it.trouble).length;
   const retention = Number(config('retention.ms'));
@@ -80,7 +84,8 @@ function figures(name, { partitions, configs }) {
       troubled && 'warn',
     ],
     ['Records', whole(distance(sum(partitions, 'start'), sum(partitions, 'end'))), configs && kept],
-    ['Size', size(asNumber(sum(partitions, 'bytes'))), 'of one replica'],
+    ['Size', size(asNumber(sum(partitions, 'bytes'))), archive ? 'on the disk of one replica' : 'of one replica'],
+    ...(archive ? [['Archived', size(archive.bytes), 'in the remote store']] : []),
     ['Records/s', compact(latest(rates(endSeries(name)))), 'from the end offsets'],
   );
 }
