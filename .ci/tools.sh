@@ -19,6 +19,10 @@ need_python() {
   "$python" -m pip install -q --disable-pip-version-check -r .ci/requirements.txt ${1:+-r "$1"}
 }
 
+need_seaweedfs() {
+  [ -x target/seaweedfs/bin/weed ] || micromamba create --quiet --yes --prefix "$PWD/target/seaweedfs" -c conda-forge seaweedfs=4.18
+}
+
 need_kafkajs() {
   need npm
   npm install --prefix .ci/groups --silent --no-audit --no-fund --no-package-lock --ignore-scripts

@@ -1,44 +1,23 @@
 """Camel copies a topic to SeaweedFS's S3 server. A broker dies, and then Camel."""
 
-import json
 from urllib.parse import urlencode
 from xml.etree import ElementTree
 
 from harness.clients import Writer
-from harness.process import free_port, get, repeating
-from story import PARTITIONS, SESSION_MS, TOOLS, Offsets, Story
+from harness.process import get, repeating
+from harness.seaweedfs import SeaweedFs
+from story import PARTITIONS, SESSION_MS, Offsets, Story
 
 TOPIC, GROUP = "invoices", "s3-sink"
 KEYS = {"S3_ACCESS_KEY": "camel", "S3_SECRET_KEY": "only-for-this-test"}
-CREDENTIALS = {"accessKey": KEYS["S3_ACCESS_KEY"], "secretKey": KEYS["S3_SECRET_KEY"]}
-IDENTITIES = [
-    {"name": "camel", "credentials": [CREDENTIALS], "actions": ["Admin"]},
-    # The story reads the bucket without signing its requests.
-    {"name": "anonymous", "actions": ["Read", "List"]},
-]
 
 
 def start_server(story: Story) -> str:
     """Returns the S3 endpoint."""
-    servers = ("master", "volume", "filer", "s3")
-    options = {f"{server}.{kind}": free_port() for server in servers for kind in ("port", "port.grpc")}
-    (story.folder / "weed").mkdir()
-    (story.folder / "s3.json").write_text(json.dumps({"identities": IDENTITIES}))
-    argv = [str(TOOLS / "seaweedfs/bin/weed"), "server", "-dir=weed", "-ip=127.0.0.1", "-master.telemetry=false"]
-    argv += ["-master.volumeSizeLimitMB=16", "-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket=filer"]
-    argv += ["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3"]
-    story.start("seaweedfs", argv + [f"-{name}={port}" for name, port in options.items()])
-    endpoint = f"http://127.0.0.1:{options['s3.port']}"
-
-    def answers() -> bool:
-        try:
-            get(f"{endpoint}/status")
-        except OSError:
-            return False
-        return True
-
-    story.wait("the S3 server", answers)
-    return endpoint
+    server = SeaweedFs(story.folder, *KEYS.values())
+    story.start("seaweedfs", server.argv)
+    story.wait("the S3 server", server.answers)
+    return server.endpoint
 
 
 def objects(bucket: str) -> dict[str, bytes]:
