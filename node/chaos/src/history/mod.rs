@@ -23,6 +23,7 @@ use std::time::Duration;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
+use crate::story::Fault;
 use assignments::Assignments;
 pub use commits::{Commits, FIRST_COMMIT, Group};
 pub use fetches::Fetches;
@@ -50,6 +51,8 @@ pub struct History {
     pub tries: BTreeMap<Moment, u32>,
     /// For the moments that a change of partitions completes, the time of the last fault that has counted.
     counted: BTreeMap<Moment, Duration>,
+    /// When a member last lost a partition.
+    lost_at: Option<Duration>,
     /// The first sign of each risky setting.
     pub settings: BTreeMap<(Setting, Name), Activity>,
     /// The client that last took each transactional id.
@@ -71,9 +74,20 @@ impl History {
         if let Some(moment) = Moment::met_by(&strike, &self.timeline, &self.workload) {
             *self.tries.entry(moment).or_default() += 1;
         }
+        // A join is recorded once it is answered, and a member may hear of it sooner.
+        if matches!(strike.fault, Fault::Rebalance(_)) && self.lost_at >= Some(strike.at) {
+            self.count_once(Moment::Rebalance, strike.at);
+        }
         let strike = Arc::new(strike);
         self.timeline.strike(strike.clone());
         strike
+    }
+
+    /// Counts a try for the fault of this time, unless it has counted.
+    fn count_once(&mut self, moment: Moment, at: Duration) {
+        if self.counted.insert(moment, at) != Some(at) {
+            *self.tries.entry(moment).or_default() += 1;
+        }
     }
 
     /// A request has arrived.
@@ -176,10 +190,11 @@ impl History {
         let change = self
             .assignments
             .note_response(names, timeline, call, response);
-        if let Some((moment, at)) = Moment::completed_by(change, &call.origin, timeline)
-            && self.counted.insert(moment, at) != Some(at)
-        {
-            *self.tries.entry(moment).or_default() += 1;
+        if change.has_lost {
+            self.lost_at = Some(timeline.now());
+        }
+        if let Some((moment, at)) = Moment::completed_by(change, &call.origin, timeline) {
+            self.count_once(moment, at);
         }
     }
 
