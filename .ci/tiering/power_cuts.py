@@ -23,7 +23,8 @@ CONFIGS = [("remote.storage.enable", "true"), ("local.retention.ms", "1"), ("ret
 CONFIGS += power.SMALL_SEGMENTS
 OPTIONS = [*power.with_shards(power.SHARDS), "--config", "remote.object.bytes=30000"]
 PARTITIONS, ROUNDS, BATCHES, IMAGES = range(power.PARTITIONS), 6, 40, 80
-KAFKA_STORAGE_ERROR = 56
+# An old version of Fetch gets this in place of KAFKA_STORAGE_ERROR.
+NOT_LEADER_OR_FOLLOWER = 6
 Image = dict[str, bytes | None]
 
 
@@ -33,7 +34,7 @@ def read(connection: Connection, partition: int) -> dict[tuple[int, int], bytes]
     def has_ended() -> bool:
         while True:
             error, end, records = wire.fetched(connection.call(wire.fetch(TOPIC, partition, len(values), 0)))
-            if error == KAFKA_STORAGE_ERROR:
+            if error == NOT_LEADER_OR_FOLLOWER:
                 return False
             assert error == 0, f"partition {partition} offset {len(values)}: error {error}"
             values.extend(value for _, value in records)
@@ -86,7 +87,7 @@ class Run:
         events = [it for it in self.events if not (it.name == "fsync" and it.path.startswith(f"{self.data}/remote/"))]
         try:
             found = self.missing(disk.Model(events, self.data).cut(1 << 61, None, "nothing")[0], 1 << 61)
-        except AssertionError as error:
+        except (AssertionError, TimeoutError) as error:
             found = str(error)
         assert found and "partition 0" in found, f"a store that never syncs has lost nothing: {found}"
 

@@ -60,9 +60,19 @@ fn printed(site: &Site, line: &str) -> String {
     String::from_utf8_lossy(&out.stdout).into()
 }
 
+/// Lists the objects in order, while a broker may be deleting them.
 fn objects(site: &Site) -> Vec<PathBuf> {
-    let all = contents(&site.0.join("store")).into_keys();
-    all.filter(|it| it.iter().any(|it| it == "data")).collect()
+    let (mut found, mut left) = (Vec::new(), vec![site.0.join("store")]);
+    while let Some(path) = left.pop() {
+        let entries = fs::read_dir(&path).into_iter().flatten().flatten();
+        left.extend(entries.map(|it| it.path()));
+        let key = path.strip_prefix(site.0.join("store")).expect("below it");
+        if path.is_file() && key.iter().any(|it| it == "data") {
+            found.push(key.to_owned());
+        }
+    }
+    found.sort();
+    found
 }
 
 #[test]
