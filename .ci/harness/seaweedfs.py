@@ -1,8 +1,11 @@
 """SeaweedFS's S3 server on loopback. `need_seaweedfs` installs it."""
 import json
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
-from harness.process import free_port, get
+from harness.process import Process, free_port, get, wait_until
 
 WEED = Path(__file__).resolve().parents[2] / "target/seaweedfs/bin/weed"
 KEYS = {"AWS_ACCESS_KEY_ID": "seedlog-test", "AWS_SECRET_ACCESS_KEY": "only-for-this-test"}
@@ -37,3 +40,13 @@ class SeaweedFs:
         except OSError:
             return False
         return True
+
+
+@contextmanager
+def seaweedfs(folder: Path) -> Iterator[tuple[Process, str]]:
+    """Runs a server, and puts its key into the environment. Yields its process and its endpoint."""
+    os.environ.update(KEYS)
+    server = SeaweedFs(folder, *KEYS.values())
+    with Process(server.argv, folder / "weed.log", cwd=folder) as process:
+        wait_until("the S3 server", server.answers)
+        yield process, server.endpoint

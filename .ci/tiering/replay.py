@@ -20,7 +20,7 @@ from harness.broker import configs
 from harness.clients import PARTITIONS, Record, Writer, impatient, is_stable, read
 from harness.cluster import NODES, Cluster
 from harness.process import LIMIT_SECONDS, Process, held, output, repeating, wait_until
-from harness.seaweedfs import KEYS, SeaweedFs, s3_flags
+from harness.seaweedfs import KEYS, s3_flags, seaweedfs
 from harness.tiers import tiers, wait_until_archived
 
 TOPIC = "orders"
@@ -153,12 +153,9 @@ def restore(binary: str, folder: Path, store: list[str], records: list[Record]) 
 
 
 def run(binary: str, folder: Path) -> None:
-    os.environ.update(KEYS)
-    server = SeaweedFs(folder, *KEYS.values())
-    store = s3_flags(server.endpoint)
     settings = configs({"remote.object.bytes": 100_000, "transaction.state.log.num.partitions": len(NODES)})
-    with Process(server.argv, folder / "weed.log", cwd=folder) as weed:
-        wait_until("the S3 server", server.answers)
+    with seaweedfs(folder) as (weed, endpoint):
+        store = s3_flags(endpoint)
         with Cluster(binary, folder / "first", store + settings) as cluster, ThreadPoolExecutor(1) as pool:
             cluster.create(TOPIC, len(PARTITIONS))
             cluster.seedlog("topic", "alter", TOPIC, *(f"--config={it}" for it in TIERED))

@@ -11,15 +11,14 @@ import shutil
 import signal
 import tempfile
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 
 from checkout import TARGET
 from harness.broker import Broker, dev
 from harness.cluster import NODES, Cluster
-from harness.process import LIMIT_SECONDS, Process, resident_bytes, wait_until
-from harness.seaweedfs import KEYS, SeaweedFs, s3_flags
+from harness.process import LIMIT_SECONDS, resident_bytes, wait_until
+from harness.seaweedfs import s3_flags, seaweedfs
 from harness.tiers import tiers, wait_until_archived
 from slow_proxy import SlowProxy
 from subjects import build_client, run
@@ -69,15 +68,6 @@ def read_folder(binary: Path, folder: Path) -> None:
             for topic in rotated(["folder", "local"], number):
                 table["MB/s",][topic].append(cold_rate(broker, topic))
     print_table(["a cold read of 1 GiB"], table, {"ratio": ("folder", "local")})
-
-
-@contextmanager
-def seaweedfs(folder: Path) -> Iterator[tuple[Process, str]]:
-    os.environ.update(KEYS)
-    server = SeaweedFs(folder, *KEYS.values())
-    with Process(server.argv, folder / "weed.log", cwd=folder) as process:
-        wait_until("the S3 server", server.answers)
-        yield process, server.endpoint
 
 
 def read_bucket(binary: Path, folder: Path) -> None:
