@@ -159,6 +159,11 @@ pub enum TierEvent {
         /// The offsets that the fork borrows from another.
         borrowed: Range<i64>,
     },
+    /// A restored partition has found no index of its original, and begins empty.
+    NothingToRestore {
+        /// The partition.
+        partition: PartitionId,
+    },
     /// The controller has emptied a deleted archive.
     Emptied {
         /// The archive, as `CLUSTER/ARCHIVE`.
@@ -174,7 +179,7 @@ pub struct TierReport {
     pub uploaded_bytes: u64,
     /// The bytes of all its Gets.
     pub downloaded_bytes: u64,
-    /// The operations that were denied, or whose outcome is unknown.
+    /// The operations that were denied or have an unknown outcome, and the reads of absent or damaged objects.
     pub failed_operations: u64,
     /// The size of its cache.
     pub cached_bytes: u64,

@@ -18,7 +18,7 @@ const ADOPTION: &str = "adoption";
 /// The key of a pointer's text in its record.
 const POINTER_VERSION: &str = "1";
 /// An upper bound of the size of a pointer's record, and of an archive's.
-pub(crate) const POINTER_BYTES: u64 = 420;
+pub(crate) const POINTER_BYTES: u64 = 450;
 
 fn hex(id: Uuid) -> String {
     format!("{:032x}", u128::from_be_bytes(id.0))
@@ -53,9 +53,9 @@ impl ArchiveName {
         })
     }
 
-    /// The beginning of all its keys in this folder.
-    pub(crate) fn prefix(&self, folder: &str) -> String {
-        format!("{}/{folder}/{}/", self.cluster, hex(self.id))
+    /// The texts `CLUSTER` and `ARCHIVE`.
+    pub(crate) fn parts(&self) -> (&str, String) {
+        (&self.cluster, hex(self.id))
     }
 
     /// The id of the archive.
@@ -131,6 +131,23 @@ impl Archive {
             .as_ref()
             .is_some_and(|it| partition < it.partitions);
         pointer.map_or(is_restored, |it| it.awaits_adoption)
+    }
+
+    /// The highest number of the source's objects and pages that a partition may borrow; 0 if it borrows none.
+    fn borrowed_number(&self, partition: u32) -> u64 {
+        let is_restored = self.source().is_some_and(|it| partition < it.partitions);
+        // One without a pointer has yet to adopt an index, or is deleted and may have lent the objects on.
+        let pointer = self.pointer(partition);
+        pointer.map_or(if is_restored { u64::MAX } else { 0 }, |it| {
+            it.adopted_number
+        })
+    }
+
+    /// The source, while any partition borrows from it.
+    fn lender(&self) -> Option<Uuid> {
+        let source = self.source()?;
+        let borrows = (0..source.partitions).any(|it| self.borrowed_number(it) > 0);
+        borrows.then_some(source.name.id)
     }
 
     fn await_adoption(&mut self, partitions: u32) {
@@ -252,7 +269,7 @@ impl Archives {
         self.all.get(&id)
     }
 
-    pub(crate) fn topics(&self) -> impl Iterator<Item = Uuid> + '_ {
+    pub(super) fn topics(&self) -> impl Iterator<Item = Uuid> + '_ {
         self.by_topic.keys().copied()
     }
 
@@ -262,7 +279,7 @@ impl Archives {
         for own in self.by_topic.values() {
             let mut next = Some(*own);
             while let Some(id) = next.filter(|it| needed.insert(*it)) {
-                next = self.get(id).and_then(Archive::source).map(|it| it.name.id);
+                next = self.get(id).and_then(Archive::lender);
             }
         }
         needed
@@ -279,17 +296,20 @@ impl Archives {
 
     /// The highest number of a partition's objects and pages that a restored topic may borrow; 0 if none does.
     pub(crate) fn borrowed_number(&self, archive: Uuid, partition: u32) -> u64 {
-        let is_source = |it: &Source| it.name.id == archive && partition < it.partitions;
         let needed = LazyCell::new(|| self.needed());
         let borrowers = self
-            .iter()
-            .filter(|it| it.source().is_some_and(is_source) && needed.contains(&it.id));
-        // One without a pointer has yet to adopt an index, or is deleted and has lent the objects on.
-        let number = |it: &Archive| {
-            it.pointer(partition)
-                .map_or(u64::MAX, |it| it.adopted_number)
-        };
-        borrowers.map(number).max().unwrap_or(0)
+            .restored_from(archive)
+            .filter(|it| needed.contains(&it.id));
+        borrowers
+            .map(|it| it.borrowed_number(partition))
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// The archives of the topics that were restored from this one.
+    pub(crate) fn restored_from(&self, archive: Uuid) -> impl Iterator<Item = &Archive> {
+        self.iter()
+            .filter(move |it| it.source().is_some_and(|it| it.name.id == archive))
     }
 
     /// The partition whose pointer this record sets.

@@ -74,8 +74,13 @@ pub struct Pointer {
     pub(crate) oldest_ms: i64,
     /// No listed record has a larger timestamp. A search for a later time thus needs no store.
     pub(crate) max_timestamp: i64,
-    /// In a restored topic, the number of the original's index that the partition has adopted; otherwise 0.
+    /// In a restored topic, the number of the original's index that the partition has adopted. It is 0 in another
+    /// topic, and once the partition borrows nothing any more.
     pub(crate) adopted_number: u64,
+    /// The leader epoch of the last unclean election that the archive has reached, and the offset at which it began.
+    /// A log forgets the epochs below its start. Both are 0 without such an election.
+    pub(crate) unclean_epoch: i32,
+    pub(crate) unclean_start: i64,
     /// The index; `None` until the leader has put the fork's first.
     pub index: Option<Part>,
 }
@@ -139,6 +144,8 @@ impl Pointer {
             oldest_ms: next(words)?,
             max_timestamp: next(words)?,
             adopted_number: next(words)?,
+            unclean_epoch: next(words)?,
+            unclean_start: next(words)?,
             index: None,
         };
         if let Some(key) = next(words) {
@@ -172,6 +179,8 @@ impl fmt::Display for Pointer {
             oldest_ms,
             max_timestamp,
             adopted_number,
+            unclean_epoch,
+            unclean_start,
             index,
         } = self;
         write!(
@@ -182,6 +191,7 @@ impl fmt::Display for Pointer {
             f,
             "{uploaded_ms} {listed_start} {oldest_bytes} {oldest_ms} {max_timestamp} {adopted_number}"
         )?;
+        write!(f, " {unclean_epoch} {unclean_start}")?;
         index
             .iter()
             .try_for_each(|it| write!(f, " {} {} {}", it.key, it.len, it.checksum))

@@ -189,6 +189,11 @@ impl Image {
         &self.archives
     }
 
+    pub(crate) fn tiered_topics(&self) -> impl Iterator<Item = &Topic> {
+        let ids = self.archives.topics();
+        ids.filter_map(|it| self.topics().get(&it))
+    }
+
     /// The last registration of each broker.
     pub fn brokers(&self) -> &BTreeMap<NodeId, RegisterBrokerRecord> {
         &self.brokers

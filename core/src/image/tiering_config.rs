@@ -69,7 +69,7 @@ impl TieringConfig {
         for (unit, local, whole) in [("ms", local_ms, ms), ("bytes", local_bytes, bytes)] {
             if whole >= 0 && !(0..=whole).contains(&local) {
                 return Err(format!(
-                    "local.retention.{unit} is {local}, which keeps more than retention.{unit}={whole}"
+                    "local.retention.{unit} is {local}, which keeps more than retention.{unit}={whole}; either may be the cluster's default"
                 ));
             }
             if !self.uploads && local.max(-1) != whole.max(-1) {

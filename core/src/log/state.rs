@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use bytes::Bytes;
+
 use super::{Log, OffsetRange, Producers, Segment, SegmentName, TailBatch};
 use crate::format::batch_index::BatchEntry;
 use crate::ids::{PartitionId, Uuid};
@@ -73,6 +75,12 @@ impl Log {
     /// The table of idempotent producers.
     pub fn producers(&self) -> &Producers {
         self.producers.table()
+    }
+
+    /// See [`Producers::batches_below`].
+    pub(crate) fn producers_below(&self, offset: i64, most: usize) -> Vec<Bytes> {
+        let tail = self.tail.iter().filter_map(TailBatch::producer_header);
+        self.producers().batches_below(tail, offset, most)
     }
 
     /// The number of producers that must resend a refused batch.

@@ -156,7 +156,7 @@ fn alter_one(
         return Ok(None);
     }
     if let Some((_, topic)) = topic {
-        archives::check_topic(image, name, &configs)?;
+        archives::check_topic(image, name, before, &configs)?;
         archives::reserve(budget, before, &configs, topic.partitions())?;
     } else if asked.resource_type == RESOURCE_BROKER && name.is_empty() {
         archives::check_defaults(image, &configs)?;

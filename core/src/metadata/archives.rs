@@ -15,17 +15,32 @@ use crate::image::{
 };
 use crate::planted::Knobs;
 
+/// The configs that decide whether a topic can be tiered.
+fn of_tiering(configs: &[ConfigEntry]) -> impl Iterator<Item = &ConfigEntry> {
+    let starts = [
+        "remote.",
+        "retention.",
+        "local.retention.",
+        "cleanup.policy",
+    ];
+    configs
+        .iter()
+        .filter(move |it| starts.iter().any(|start| it.key.starts_with(start)))
+}
+
 /// Validates the complete configs of a new or changed topic.
 pub(super) fn check_topic(
     image: &Image,
     name: &str,
+    before: &[ConfigEntry],
     configs: &[ConfigEntry],
 ) -> Result<(), Refusal> {
+    // A later default of the cluster may contradict the topic's limits. That must not block a throttle.
+    if of_tiering(before).eq(of_tiering(configs)) {
+        return Ok(());
+    }
     if !is_set(configs, ENABLE) {
-        let was_tiered = image
-            .named(name)
-            .is_some_and(|(_, it)| is_set(it.configs(), ENABLE));
-        if was_tiered && !is_set(configs, DELETE_ON_DISABLE) {
+        if is_set(before, ENABLE) && !is_set(configs, DELETE_ON_DISABLE) {
             return Err(invalid_config(format!(
                 "turning {ENABLE} off deletes the topic's records in the remote store, and needs {DELETE_ON_DISABLE}=true. To keep them, set remote.log.copy.disable=true instead"
             )));
@@ -59,10 +74,7 @@ fn effective(name: &str, configs: &[ConfigEntry], for_all: &[ConfigEntry]) -> To
 
 /// Refuses defaults for topics that would compact a tiered one.
 pub(super) fn check_defaults(image: &Image, for_all: &[ConfigEntry]) -> Result<(), Refusal> {
-    let mut tiered = image
-        .archives()
-        .topics()
-        .filter_map(|it| image.topics().get(&it));
+    let mut tiered = image.tiered_topics();
     match tiered.find(|it| effective(it.name(), it.configs(), for_all).compacts) {
         Some(topic) => Err(invalid_config(format!(
             "this default would compact the tiered topic {}: set its cleanup.policy first",
@@ -166,7 +178,17 @@ pub(crate) fn commit(
     else {
         return Vec::new();
     };
-    let pointer = pointer.raised_to(current.map_or(0, |it| it.start));
+    let mut pointer = pointer.raised_to(current.map_or(0, |it| it.start));
+    // A topic that was restored from this one may still borrow what this one has let go.
+    if let Some(current) = current.filter(|it| it.adopted_number > pointer.adopted_number)
+        && image
+            .archives()
+            .restored_from(archive.id())
+            .next()
+            .is_some()
+    {
+        pointer.adopted_number = current.adopted_number;
+    }
     let mut records = Vec::new();
     // New records must not reuse an epoch of the adopted ones.
     let index = pointer.index.as_ref().and_then(|it| Key::parse(&it.key));

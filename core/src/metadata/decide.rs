@@ -350,7 +350,7 @@ fn check_configs(image: &Image, config: &Config, topic: &NewTopic) -> Result<New
     check_topic(image, config, &topic.name, &mut set)?;
     check_level(image, &set)?;
     let configs = entries(&set);
-    archives::check_topic(image, &topic.name, &configs)?;
+    archives::check_topic(image, &topic.name, &[], &configs)?;
     Ok(NewConfigs { configs, source })
 }
 

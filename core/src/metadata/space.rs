@@ -98,10 +98,7 @@ impl<'a> Budget<'a> {
     }
 
     pub fn new(image: &'a Image, space: Space, config: &'a Config) -> Budget<'a> {
-        let tiered = image
-            .archives()
-            .topics()
-            .filter_map(|it| image.topics().get(&it));
+        let tiered = image.tiered_topics();
         let pointers = tiered.map(|it| u64::from(it.partitions())).sum::<u64>();
         Budget {
             image,

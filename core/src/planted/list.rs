@@ -444,6 +444,8 @@ bugs! {
     RestoreNeedsIndexOfOriginal = 812, [TieringSeeds], "A restored partition points to an index of the original, whose next upload deletes it.";
     OriginalDeletesBorrowed = 813, [TieringSeeds], "A trim or retention of the original deletes the objects that a restored topic borrows.";
     AdoptionIgnoresLaterEpoch = 814, [Scenario("scenarios/cluster/recovery-commits-a-replaced-index.sim")], "After a recovery, a leader keeps its index although a later leader has put one of the same number.";
+    DamagedFirstIndexStopsFork = 815, [Scenario("scenarios/cluster/recovery-finds-a-damaged-first-index.sim")], "A partition never finishes its adoption if a Put has damaged the only index of its fork.";
+    QueueMissesArchivedElection = 816, [Scenario("scenarios/cluster/queue-sleeps-through-an-archived-election.sim")], "A queue skips the offsets that an unclean election has reused, once the disks have dropped them.";
 
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";

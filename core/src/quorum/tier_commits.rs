@@ -29,8 +29,10 @@ pub fn encode(epoch: i32, commits: &Vec<CommitTier>) -> Forwarded {
 
 /// Returns `None` for a client's request.
 pub fn decode(message: &Forwarded) -> Option<Vec<CommitTier>> {
-    let reader = &mut Reader::new(message.body.clone(), 0, Form::Flexible);
-    (message.key == KEY).then(|| Wire::read(reader).unwrap_or_default())
+    (message.key == KEY).then(|| {
+        let reader = &mut Reader::new(message.body.clone(), 0, Form::Flexible);
+        Wire::read(reader).unwrap_or_default()
+    })
 }
 
 /// The proposals that the controller has yet to decide: the last one of each partition.

@@ -330,7 +330,9 @@ impl Shard {
         let begins = self.image.is_none();
         let mut image = self.image.take().filter(|_| !first).unwrap_or_default();
         image.apply(records, offset);
-        let image_has_changed = image.changed_at() == offset;
+        // A pointer can end a restored topic's need for a deleted archive.
+        let concerns_archives = self.config.is_quorum()
+            && (image.changed_at() == offset || image.archives().iter().any(|it| it.is_deleted()));
         self.offsets_topic = image.names().get(OFFSETS_TOPIC).copied();
         self.transactions_topic = image.transactions_topic().map(|(id, _)| id);
         let turn = turn!(self, now, out);
@@ -352,7 +354,7 @@ impl Shard {
         }
         self.image = Some(image);
         let turn = turn!(self, now, out);
-        if self.config.is_quorum() && image_has_changed {
+        if concerns_archives {
             self.tiers.metadata_changed(turn);
         }
         self.storage.report_applied(turn);

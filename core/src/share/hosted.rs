@@ -472,6 +472,16 @@ impl Hosted {
 fn reused_from(turn: &Turn, id: PartitionId, value: &QueueValue, replica: &Replica) -> Option<i64> {
     let (log, leader_epoch) = (replica.log(), replica.leader_epoch());
     let last_epoch = value.last_epoch.min(leader_epoch);
+    let pointer = turn.image.archives().pointer(id).filter(|it| {
+        (0..it.unclean_epoch).contains(&last_epoch) && !planted!(turn, QueueMissesArchivedElection)
+    });
+    // The log knows no epoch below its start.
+    if let Some(start) = pointer
+        .map(|it| it.unclean_start)
+        .filter(|it| *it < log.start())
+    {
+        return Some(start);
+    }
     let (_, end) = log.diverging(last_epoch, value.end, leader_epoch).ok()??;
     // A follower counts a gap from compaction towards the epoch after it. There, an early end of an epoch proves no loss.
     let config = turn.image.topic_of(id)?.effective();

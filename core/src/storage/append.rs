@@ -65,7 +65,7 @@ impl Storage {
         let is_unwritable = self.is_too_much_to_carry(turn, id, records.len());
         let replica = self.replicas.get_mut(&id)?;
         let commit_error = cannot_commit(replica);
-        let (leads_others, start) = (replica.leads_others(), replica.start());
+        let leads_others = replica.leads_others();
         let log = replica.log_mut();
         let validated = validated.unwrap_or_else(|| log.validate(records, turn.now.wall_ms));
         let validated =
@@ -77,7 +77,7 @@ impl Storage {
                     {
                         log.refuse(&header);
                     }
-                    return Some(AppendOutcome::Refused(error, start));
+                    return Some(AppendOutcome::Refused(error, replica.start()));
                 }
             };
         if planted!(turn, ProducerStateBeforeAppend) && !has_space {

@@ -62,6 +62,21 @@ fn staged_log_start(cx: &Context) -> Result<i64, Failure> {
     Ok(log.start().max(log.pending_start()))
 }
 
+/// Whether a fork may do without the last of these indexes, which is damaged. A commit deletes the index before it, so
+/// one whose predecessor is still there was hardly committed. A fork's first index lists no new object.
+fn may_skip_last(cx: &Context, candidates: &[Key]) -> bool {
+    let [lower @ .., last] = candidates else {
+        return false;
+    };
+    let is_first = last.name.number == 1 && !planted!(cx.turn, DamagedFirstIndexStopsFork);
+    let has_predecessor = lower.last().is_some_and(|it| it.fork == last.fork);
+    (is_first || has_predecessor) && cx.pointer().ok().and_then(index_of).as_ref() != Some(last)
+}
+
+fn index_of(pointer: &Pointer) -> Option<Key> {
+    Key::parse(&pointer.index.as_ref()?.key)
+}
+
 /// An empty pointer at the log start, with which a partition's archive begins.
 pub fn first_pointer(cx: &mut Context) -> Result<Pointer, Failure> {
     Ok(Pointer::empty(
@@ -97,7 +112,7 @@ impl Comparison {
         }
         if self.candidates.is_none() {
             self.indexes.sort();
-            self.candidates = self.to_borrow(cx)?;
+            self.candidates = self.to_borrow(cx);
         }
         if self.candidates.is_none() {
             return Poll::Ready(self.without_fork(cx));
@@ -137,7 +152,7 @@ impl Comparison {
             let bytes = ready!(self.call.get(cx.loader.store, &text, None))?;
             match Index::decode(&bytes) {
                 Ok(index) => return Poll::Ready(Ok(Some(Borrowed::new(cx, key, index, bytes)))),
-                Err(why) if candidates.len() == 1 || why == LATER_VERSION => {
+                Err(why) if why == LATER_VERSION || !may_skip_last(cx, candidates) => {
                     return Poll::Ready(Err(Failure::damaged(&text, why)));
                 }
                 // A Put has stored other bytes. Its leader has then tried again, or has not committed the index.
@@ -150,20 +165,18 @@ impl Comparison {
     }
 
     /// The indexes from which a new fork must borrow; `None` if the store is not ahead of the pointer.
-    fn to_borrow(&self, cx: &Context) -> Result<Option<Vec<Key>>, Failure> {
-        let of_fork =
-            |fork| Vec::from_iter(self.indexes.iter().filter(|it| it.fork == fork).cloned());
-        let forks = self.indexes.iter().map(|it| it.fork);
+    fn to_borrow(&self, cx: &Context) -> Option<Vec<Key>> {
+        let listed = |is_wanted: &dyn Fn(&Key) -> bool| {
+            Vec::from_iter(self.indexes.iter().filter(|it| is_wanted(it)).cloned())
+        };
         let Ok(pointer) = cx.pointer() else {
             let before_ms = cx.archive.source().map_or(0, |it| it.before_ms);
-            return Ok(forks.filter(|it| it.time_ms < before_ms).max().map(of_fork));
+            return Some(listed(&|it| it.fork.time_ms < before_ms)).filter(|it| !it.is_empty());
         };
-        let newer = forks.max().filter(|it| *it > pointer.fork);
-        let mut own = of_fork(pointer.fork);
-        own.retain(|it| it.name.number >= pointer.number);
+        let newer = listed(&|it| it.fork > pointer.fork);
+        let mut own = listed(&|it| it.fork == pointer.fork && it.name.number >= pointer.number);
         // A recovery can commit an index that the lost quorum had passed over for a later leader's of the same number.
-        let index = pointer.index.as_ref().and_then(|it| Key::parse(&it.key));
-        let epoch = index
+        let epoch = index_of(pointer)
             .filter(|it| it.fork == pointer.fork)
             .map_or(i32::MAX, |it| it.name.leader_epoch);
         let epoch = planted!(cx.turn, AdoptionIgnoresLaterEpoch => i32::MAX, else epoch);
@@ -171,8 +184,11 @@ impl Comparison {
             .last()
             .map(|it| it.name)
             .filter(|it| (it.number, it.leader_epoch) > (pointer.number, epoch));
+        if own.is_empty() || pointer.number == 0 {
+            own.splice(..0, index_of(pointer));
+        }
         if pointer.awaits_adoption {
-            return Ok(newer.map(of_fork).or(highest.map(|_| own)));
+            return (highest.is_some() || !newer.is_empty()).then(|| [own, newer].concat());
         }
         // A former leader may have put the next index without committing it. It has then deleted nothing.
         let is_ahead = highest.is_some_and(|it| {
@@ -181,18 +197,12 @@ impl Comparison {
                 || !self.has_index_of(pointer)
                 || staged_log_start(cx).is_ok_and(|start| start > pointer.end)
         });
-        if !(is_ahead || newer.is_some()) || planted!(cx.turn, RestoredBrokerDoesNotFork) {
-            return Ok(None);
-        }
-        if own.is_empty() {
-            own.extend(pointer.index.iter().filter_map(|it| Key::parse(&it.key)));
-        }
-        Ok(Some(own))
+        let forks = is_ahead || !newer.is_empty();
+        (forks && !planted!(cx.turn, RestoredBrokerDoesNotFork)).then_some(own)
     }
 
     fn has_index_of(&self, pointer: &Pointer) -> bool {
-        let key = pointer.index.as_ref().and_then(|it| Key::parse(&it.key));
-        pointer.number == 0 || key.is_some_and(|it| self.indexes.contains(&it))
+        pointer.number == 0 || index_of(pointer).is_some_and(|it| self.indexes.contains(&it))
     }
 
     fn without_fork(&self, cx: &mut Context) -> Result<Option<Pointer>, Failure> {
@@ -217,14 +227,15 @@ impl Comparison {
     }
 }
 
-/// The first pointer of a fork that borrows from this index. An adoption takes all of it. Otherwise the log may have
+/// The first pointer of a fork that borrows from this index. An adoption takes all of a newer one. Otherwise the log may have
 /// reused later offsets, so the fork takes only what the old pointer had, or what the log no longer has.
 fn fork(cx: &mut Context, newest: Fork, mut index: Index, part: Part) -> Result<Pointer, Failure> {
     let before = cx.pointer().cloned().unwrap_or_default();
     let fork = cx.new_fork(newest.max(before.fork));
     let lowest = before.start.max(staged_log_start(cx)?);
     let is_adoption = cx.archive.awaits_adoption(cx.id.index);
-    if !is_adoption {
+    // The pointer may use only a part of an index that it borrows.
+    if !is_adoption || before.index.as_ref() == Some(&part) {
         index.cut(before.end.max(lowest));
     }
     let mut pointer = if index.end() >= lowest && index.end() > index.start {
@@ -235,5 +246,6 @@ fn fork(cx: &mut Context, newest: Fork, mut index: Index, part: Part) -> Result<
         Pointer::empty(fork, lowest)
     };
     pointer.adopted_number = before.adopted_number;
+    (pointer.unclean_epoch, pointer.unclean_start) = (before.unclean_epoch, before.unclean_start);
     Ok(pointer)
 }

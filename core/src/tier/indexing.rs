@@ -10,7 +10,7 @@ use super::context::{Context, pointer_to};
 use super::reads::objects_of;
 use super::store::{Call, Failure, Progress};
 use super::upload::Putting;
-use crate::format::archive::{Entry, Folder, Index, Page};
+use crate::format::archive::{Entry, Folder, Index, Key, Page};
 use crate::image::{Part, Pointer};
 
 #[derive(Clone, Debug)]
@@ -89,6 +89,15 @@ impl Indexing {
         if self.object.is_some() {
             pointer.uploaded_ms = cx.turn.now.wall_ms;
         }
+        // Borrowed objects are the oldest.
+        let oldest = index
+            .entries
+            .first()
+            .and_then(|it| Key::parse(&it.part.key));
+        if oldest.is_none_or(|it| it.archive == cx.name()) {
+            pointer.adopted_number = 0;
+        }
+        note_unclean_election(cx, &mut pointer)?;
         self.garbage
             .extend(before.index.iter().map(|it| it.key.clone()));
         Poll::Ready(Ok(pointer))
@@ -130,6 +139,19 @@ impl Indexing {
         }
         Poll::Ready(Ok(()))
     }
+}
+
+/// Records where the last unclean election has begun to reuse offsets, before the disks may drop that offset.
+fn note_unclean_election(cx: &Context, pointer: &mut Pointer) -> Result<(), Failure> {
+    let loss = cx.turn.image.partition(cx.id).and_then(|it| it.loss);
+    if let Some(loss) = loss.filter(|it| it.leader_epoch > pointer.unclean_epoch) {
+        let log = cx.replica()?.log();
+        let (_, start) = log.epoch_end(loss.leader_epoch - 1, cx.leader_epoch);
+        if start <= pointer.end {
+            (pointer.unclean_epoch, pointer.unclean_start) = (loss.leader_epoch, start);
+        }
+    }
+    Ok(())
 }
 
 /// The committed index, as far as the pointer uses it, with the topic's current description.

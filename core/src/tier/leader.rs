@@ -159,6 +159,10 @@ pub fn need(
     if retention.is_some_and(|mut it| it.lets_go(pointer.oldest_bytes, pointer.oldest_ms)) {
         return Some(Need::Retention);
     }
+    // A fork's first index lists no new object, so no record is lost if a comparison finds it damaged.
+    if pointer.number == 0 {
+        return Some(Need::Index);
+    }
     let since_ms = turn.now.wall_ms.abs_diff(pointer.uploaded_ms);
     let is_due = tiering.awaits_upload()
         || since_ms >= config.upload_interval_ms

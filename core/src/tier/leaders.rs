@@ -180,6 +180,11 @@ impl Leaders {
                 borrowed: pointer.start..pointer.end,
             });
         }
+        let had_no_pointer = self.all.get(&id).is_some_and(|it| it.base.is_empty());
+        if outcome.is_compared && had_no_pointer && pointer.adopted_number == 0 {
+            with.remote
+                .report(TierEvent::NothingToRestore { partition: id });
+        }
         if outcome.is_compared {
             with.updates.push((id, TierUpdate::Compared));
         }

@@ -55,7 +55,7 @@ impl SameStoreCheck {
         needed: &[NodeId],
     ) -> Progress<()> {
         if node_keys.check(turn, needed).is_err() {
-            let prefix = || Listing::new(nodes_prefix(turn.config.cluster_id));
+            let prefix = || Listing::new(nodes_prefix(&turn.config.cluster_id.to_base64()));
             while let Some(keys) = ready!(self.0.get_or_insert_with(prefix).next(store))? {
                 node_keys.keys.extend(keys);
             }

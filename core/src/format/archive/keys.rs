@@ -16,12 +16,18 @@ pub enum Folder {
 }
 
 impl Folder {
+    /// The beginning of a cluster's keys in this folder. `cluster` is its id in base64.
+    pub fn of_cluster(self, cluster: &str) -> String {
+        match self {
+            Folder::Index => format!("{cluster}/index/"),
+            Folder::Data => format!("{cluster}/data/"),
+        }
+    }
+
     /// The beginning of an archive's keys in this folder.
     pub fn of_archive(self, archive: &ArchiveName) -> String {
-        archive.prefix(match self {
-            Folder::Index => "index",
-            Folder::Data => "data",
-        })
+        let (cluster, id) = archive.parts();
+        format!("{}{id}/", self.of_cluster(cluster))
     }
 
     pub(crate) fn of_partition(self, archive: &ArchiveName, partition: u32) -> String {
@@ -105,9 +111,10 @@ impl fmt::Display for Key {
 
 /// The key that a node puts at each start. It shows the other nodes that they all use one store.
 pub fn node_key(cluster: Uuid, directory: Uuid) -> String {
-    nodes_prefix(cluster) + &directory.to_base64()
+    nodes_prefix(&cluster.to_base64()) + &directory.to_base64()
 }
 
-pub(crate) fn nodes_prefix(cluster: Uuid) -> String {
-    format!("{}/nodes/", cluster.to_base64())
+/// The beginning of each [`node_key`] of a cluster. `cluster` is its id in base64.
+pub fn nodes_prefix(cluster: &str) -> String {
+    format!("{cluster}/nodes/")
 }

@@ -11,8 +11,7 @@ mod object;
 mod tests;
 
 pub use index::{Entry, Index, Page};
-pub(crate) use keys::nodes_prefix;
-pub use keys::{Folder, Key, Name, node_key};
+pub use keys::{Folder, Key, Name, node_key, nodes_prefix};
 pub(crate) use object::ObjectBuilder;
 pub use object::{Chunk, Table};
 

@@ -90,7 +90,7 @@ fn the_texts_of_a_key_and_a_pointer_stay() {
     };
     assert_eq!((key.to_string(), Key::parse(KEY)), (KEY.into(), Some(key)));
     let text =
-        format!("0000000000004-00000005 6 10 20 7 false 300 400 9 100 200 500 2 {KEY} 55 66");
+        format!("0000000000004-00000005 6 10 20 7 false 300 400 9 100 200 500 2 3 15 {KEY} 55 66");
     let pointer = Pointer::parse(&text).expect("a pointer");
     assert_eq!(
         (

@@ -145,6 +145,7 @@ impl Gateway {
             woken: false,
             last,
             gone: false,
+            has_rack: !rack.is_empty(),
         };
         let deadline = (!last).then_some(turn.after_ms(wait));
         let token = self.open_request(InFlight {

@@ -8,7 +8,7 @@ use crate::batch::headers_in;
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::{PartialResponse, Parts};
-use crate::ids::PartitionId;
+use crate::ids::{NodeId, PartitionId};
 use crate::image::Image;
 use crate::turn::Turn;
 
@@ -43,6 +43,8 @@ pub struct FetchState {
     pub(in crate::gateway) last: bool,
     /// The client hung up.
     pub(in crate::gateway) gone: bool,
+    /// A client without a rack may not follow a preferred replica, so it gets an error in its place.
+    pub(in crate::gateway) has_rack: bool,
 }
 
 impl FetchState {
@@ -75,9 +77,16 @@ impl FetchState {
     pub fn put_all<'a>(
         &mut self,
         image: &Image,
-        results: Vec<(u32, PartitionResult)>,
+        mut results: Vec<(u32, PartitionResult)>,
         changed: impl Fn(u32) -> Option<Changed<'a>>,
     ) {
+        for (_, result) in results.iter_mut().filter(|_| !self.has_rack) {
+            if let PartitionResult::Fetched(part) = result
+                && part.preferred_read_replica != NodeId::NONE
+            {
+                *part = PartitionFetched::failed(part.index, ErrorCode::NotLeaderOrFollower);
+            }
+        }
         let Some(ranks) = &mut self.ranks else {
             return self.partial.put_all(results);
         };

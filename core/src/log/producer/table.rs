@@ -148,13 +148,23 @@ impl Producers {
     }
 
     /// Empty batches that give another replica the newest `most` remembered batches below `offset`, oldest first.
-    pub(crate) fn batches_below(&self, offset: i64, most: usize) -> Vec<Bytes> {
-        let older = self
-            .table
-            .iter()
-            .filter(|(id, _)| !self.recent.contains_key(id));
+    /// Later batches of the `tail` push none out of its window, because a truncation may take them back.
+    pub(in crate::log) fn batches_below(
+        &self,
+        tail: impl Iterator<Item = BatchHeader>,
+        offset: i64,
+        most: usize,
+    ) -> Vec<Bytes> {
+        let mut newer = BTreeMap::new();
+        let below = tail.take_while(|it| it.next_offset() <= offset);
+        for header in below.filter(|it| self.knows(it.producer_id)) {
+            let id = header.producer_id;
+            let before = || self.table.get(&id).cloned().unwrap_or_default();
+            newer.entry(id).or_insert_with(before).record(&header, 0);
+        }
+        let older = self.table.iter().filter(|(id, _)| !newer.contains_key(*id));
         let all = older
-            .chain(&self.recent)
+            .chain(&newer)
             .flat_map(|(id, it)| it.window().iter().map(move |batch| (*id, it, batch)));
         let is_below =
             |it: &RememberedBatch| it.last_offset_delta >= 0 && it.next_offset() <= offset;
@@ -391,6 +401,18 @@ mod tests {
             last_offset_delta: records - 1,
             ..header
         }
+    }
+
+    #[test]
+    fn later_batches_hide_none_from_a_replica_that_restarts_below_them() {
+        let mut producers = Producers::default();
+        let tail = (0..7).map(|it| header(0, it * 2, i64::from(it) * 2));
+        tail.clone().for_each(|it| producers.record(&it, 1));
+        let sent = producers.batches_below(tail, 4, 100);
+        let bases = sent
+            .iter()
+            .map(|it| parse_header(it).expect("a batch").base_offset);
+        assert_eq!(Vec::from_iter(bases), [0, 2]);
     }
 
     #[test]

@@ -50,12 +50,21 @@ fn redirect(
     if replica.leader_epoch() < 0 {
         // Only the leader may report a bad offset, because that makes the consumer reset its position.
         let me = turn.config.node;
-        let is_current = turn.image.partition(log.id()).is_some_and(|it| {
+        let current = turn.image.partition(log.id()).filter(|it| {
             [-1, it.leader_epoch].contains(&epoch)
                 && (it.isr.contains(&me) || turn.image.stopping(me).is_some())
         });
+        let leader = current
+            .map(|it| it.leader)
+            .filter(|it| ![me, NodeId::NONE].contains(it));
+        // franz-go does not leave a follower for an error.
+        if let Some(leader) = leader.filter(|_| replica.is_remote(fetch.fetch_offset)) {
+            let mut part = fetched(replica, Vec::new(), false, Limit::Request);
+            part.preferred_read_replica = leader;
+            return Ok(Some(PartitionResult::Fetched(part)));
+        }
         let has_offset = (replica.local_start()..=log.end()).contains(&fetch.fetch_offset);
-        return (is_current && has_offset)
+        return (current.is_some() && has_offset)
             .then_some(None)
             .ok_or(ErrorCode::NotLeaderOrFollower);
     }

@@ -51,8 +51,15 @@ impl Requests {
                 }
                 None => format!("{UNHEALTHY_PREFIX}cannot write: its disk is full, or fails"),
             });
-        let reasons = (replica.leader_epoch() >= 0)
-            .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n"));
+        let archive = turn.image.archives().of_topic(log.id().topic);
+        let reasons = if replica.leader_epoch() >= 0 {
+            Some(held_back_by(replica, state, topic.min_isr(state), &ends).join("\n"))
+        } else if state.leader == me && archive.is_some_and(|it| it.awaits_adoption(log.id().index))
+        {
+            Some("the leader must first read the remote store; its log says why it cannot".into())
+        } else {
+            None
+        };
         let part = DescribedQuorum {
             index: log.id().index as i32,
             error_message: problem

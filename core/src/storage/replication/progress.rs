@@ -143,9 +143,7 @@ impl Storage {
             .replica(id)
             .filter(|it| it.tiering().is_some() && !planted!(turn, RestartLacksProducers));
         replica.map_or(Vec::new(), |it| {
-            it.log()
-                .producers()
-                .batches_below(offset, producers_max(turn))
+            it.log().producers_below(offset, producers_max(turn))
         })
     }
 

@@ -66,12 +66,12 @@ impl TieringPlan {
     }
 }
 
-/// Flips a bit, or cuts the end off.
-fn damaged(bytes: &[u8], value: u64) -> Bytes {
+/// Flips this bit of a byte, or cuts the end off.
+fn damaged(bytes: &[u8], value: u64, bit: u8) -> Bytes {
     let mut bytes = bytes.to_vec();
     let at = (value as usize / 2) % bytes.len().max(1);
     match bytes.get_mut(at).filter(|_| value.is_multiple_of(2)) {
-        Some(byte) => *byte ^= 1,
+        Some(byte) => *byte ^= 1 << bit,
         None => bytes.truncate(at),
     }
     bytes.into()
@@ -82,8 +82,10 @@ pub(super) fn run(
     request: &RemoteRequest,
     outcome: Outcome,
 ) -> RemoteResult {
+    // A Get that undid the damage of a Put would vouch for bytes that the store does not have. Nothing can detect that.
+    let bit = u8::from(matches!(request, RemoteRequest::Get { .. }));
     let pass = |bytes: Bytes| match outcome {
-        Outcome::Damaged(value) => damaged(&bytes, value),
+        Outcome::Damaged(value) => damaged(&bytes, value, bit),
         _ => bytes,
     };
     match request {

@@ -198,7 +198,8 @@ impl World {
                     place.words()
                 );
             }
-            _ => self.findings.count("archive-emptied"),
+            TierEvent::Emptied { .. } => self.findings.count("archive-emptied"),
+            _ => {}
         }
         Ok(())
     }
