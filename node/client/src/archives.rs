@@ -31,8 +31,17 @@ pub fn is_archived(client: &mut Client, partition: TopicPartition, offset: i64) 
 }
 
 /// Parses the value of [`ARCHIVE_ADOPTING`].
-pub fn adopting(value: &str) -> BTreeSet<i32> {
+fn adopting(value: &str) -> BTreeSet<i32> {
     value.split(',').filter_map(|it| it.parse().ok()).collect()
+}
+
+/// The partitions in each topic's value of [`ARCHIVE_ADOPTING`].
+pub fn adopting_partitions(by_topic: &BTreeMap<String, String>) -> BTreeSet<TopicPartition> {
+    let each = by_topic.iter().flat_map(|(topic, value)| {
+        let indexes = adopting(value).into_iter();
+        indexes.map(|it| TopicPartition::new(topic, it))
+    });
+    each.collect()
 }
 
 /// The archive of a tiered topic.

@@ -16,17 +16,19 @@ pub const KINDS: [&str; 5] = [
     "reassigning",
 ];
 
-/// The worst of [`KINDS`] that applies. `min_isr` is the topic's `min.insync.replicas`.
+/// The worst of [`KINDS`] that applies. `min_isr` is the topic's `min.insync.replicas`. A leader that `is_adopting`
+/// its archive serves nobody.
 pub fn kind(
     partition: &DescribedPartition,
     min_isr: Option<&String>,
     target: Option<&ReassignmentTarget>,
     has_disk_fault: bool,
+    is_adopting: bool,
 ) -> Option<&'static str> {
     let min_isr = min_isr.and_then(|it| it.parse().ok());
     let replicas = (partition.replicas.len()).saturating_sub(target.map_or(0, |it| it.adding));
     Some(match partition.isr.len() {
-        _ if partition.leader == NodeId::NONE => "offline",
+        _ if partition.leader == NodeId::NONE || is_adopting => "offline",
         isr if isr < replicas.min(min_isr.unwrap_or(1)) => "under-min-isr",
         isr if isr < replicas => "under-replicated",
         _ if has_disk_fault => "disk-trouble",

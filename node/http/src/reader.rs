@@ -44,6 +44,8 @@ pub struct Obstacles {
     pub lasting: Option<ApiError>,
     /// A partition has no leader that responds.
     pub passing: Option<ApiError>,
+    /// A leader cannot read a partition's records now, from its disk or from the remote store.
+    pub unreadable: Option<ApiError>,
 }
 
 impl Obstacles {
@@ -54,6 +56,7 @@ impl Obstacles {
             OffsetOutOfRange => self.out_of_range.push(partition.clone()),
             LeaderNotAvailable | NotLeaderOrFollower | RequestTimedOut | OffsetNotAvailable
             | ReplicaNotAvailable => self.passing = Some(described()),
+            KafkaStorageError => self.unreadable = Some(described()),
             _ => self.lasting = Some(described()),
         }
     }

@@ -74,8 +74,7 @@ pub async fn read(mut http: HttpRequest, topic: &str, index: i32) -> Result<Repl
             continue;
         }
         let Some(left) = deadline.checked_duration_since(Instant::now()) else {
-            return obstacles
-                .passing
+            return (obstacles.unreadable.or(obstacles.passing))
                 .map_or_else(|| http.encoded(page.finish()), Err);
         };
         if stream.is_none() {

@@ -239,7 +239,7 @@ impl Tail {
             gaps += &self.skip_gap(key).await?;
         }
         if self.positions == *before {
-            return Ok(None);
+            return obstacles.unreadable.map_or(Ok(None), Err);
         }
         let work = page.work;
         let events = [gaps.as_bytes(), &page.finish(), self.id_line().as_bytes()].concat();

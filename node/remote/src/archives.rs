@@ -8,7 +8,7 @@ use futures_util::{StreamExt, stream};
 use seedlog_core::batch::{parse_header, verify};
 use seedlog_core::codec::Malformed;
 use seedlog_core::contract::RemoteError;
-use seedlog_core::format::archive::{Entry, Folder, Index, Key, Page, Table};
+use seedlog_core::format::archive::{Entry, Folder, Index, Key, Page, Table, nodes_prefix};
 use seedlog_core::image::{ArchiveName, Fork, Part};
 
 use crate::store::{Store, retried};
@@ -53,7 +53,7 @@ impl Store {
             Some(archive) => vec![Folder::Index.of_archive(archive)],
             None => {
                 let clusters = self.folders("").await.map_err(ReadError::of(self.name()))?;
-                Vec::from_iter(clusters.iter().map(|it| format!("{it}/index/")))
+                Vec::from_iter(clusters.iter().map(|it| Folder::Index.of_cluster(it)))
             }
         };
         let mut all = BTreeMap::<ArchiveName, Indexes>::new();
@@ -74,7 +74,7 @@ impl Store {
     pub async fn archives_with_objects(&self) -> Result<Vec<ArchiveName>, ReadError> {
         let mut all = Vec::new();
         for cluster in self.folders("").await.map_err(ReadError::of(self.name()))? {
-            let prefix = format!("{cluster}/data/");
+            let prefix = Folder::Data.of_cluster(&cluster);
             let ids = self
                 .folders(&prefix)
                 .await
@@ -89,7 +89,7 @@ impl Store {
 
     /// Whether a node of this cluster has started with this store.
     pub async fn is_used_by(&self, cluster: &str) -> Result<bool, ReadError> {
-        let prefix = format!("{cluster}/nodes/");
+        let prefix = nodes_prefix(cluster);
         let keys = self.keys(&prefix).await.map_err(ReadError::of(&prefix))?;
         Ok(!keys.is_empty())
     }

@@ -31,17 +31,20 @@ struct Setup<'a> {
     servers: Vec<Server>,
 }
 
-/// The core retries, because only it knows whether the operation is still wanted.
-fn no_retries() -> RetryConfig {
-    RetryConfig {
-        max_retries: 0,
-        ..RetryConfig::default()
-    }
-}
-
-/// The connector has decided on plain HTTP already.
-fn client_options() -> ClientOptions {
-    ClientOptions::new().with_allow_http(true)
+/// Finishes a builder. The library's three share no trait.
+macro_rules! build {
+    ($builder:expr, $servers:expr) => {{
+        // The core retries, because only it knows whether the operation is still wanted.
+        let builder = $builder.with_retry(RetryConfig {
+            max_retries: 0,
+            ..RetryConfig::default()
+        });
+        // The connector has decided on plain HTTP already.
+        let builder = builder.with_client_options(ClientOptions::new().with_allow_http(true));
+        let builder = builder.with_http_connector(Connector::to($servers));
+        let store = builder.build().map_err(OpenError::from);
+        store.map(|it| Arc::new(it) as Arc<dyn ObjectStore>)
+    }};
 }
 
 impl Setup<'_> {
@@ -204,15 +207,7 @@ impl Setup<'_> {
             .with_bucket_name(bucket)
             .with_region(region)
             .with_endpoint(endpoint);
-        let builder = builder
-            .with_disable_bulk_delete(true)
-            .with_retry(no_retries())
-            .with_client_options(client_options());
-        Ok(Arc::new(
-            builder
-                .with_http_connector(Connector::to(self.servers))
-                .build()?,
-        ))
+        build!(builder.with_disable_bulk_delete(true), self.servers)
     }
 
     fn gcs(mut self, bucket: &str) -> Result<Arc<dyn ObjectStore>, OpenError> {
@@ -243,14 +238,13 @@ impl Setup<'_> {
             }
         }
         let builder = builder.with_bucket_name(bucket).with_base_url(&endpoint);
-        let builder = builder
-            .with_retry(no_retries())
-            .with_client_options(client_options());
-        Ok(Arc::new(
-            builder
-                .with_http_connector(Connector::to(self.servers))
-                .build()?,
-        ))
+        // The library's error quotes the variable or the file, and either may be the key.
+        build!(builder, self.servers).map_err(|error| match self.credentials {
+            Credentials::Key => OpenError::flags(
+                "GOOGLE_APPLICATION_CREDENTIALS: expected the path of a readable file with a service account's key in JSON",
+            ),
+            _ => error,
+        })
     }
 
     fn azure(mut self, container: &str) -> Result<Arc<dyn ObjectStore>, OpenError> {
@@ -290,14 +284,7 @@ impl Setup<'_> {
             .with_account(account)
             .with_container_name(container)
             .with_endpoint(endpoint);
-        let builder = builder
-            .with_retry(no_retries())
-            .with_client_options(client_options());
-        Ok(Arc::new(
-            builder
-                .with_http_connector(Connector::to(self.servers))
-                .build()?,
-        ))
+        build!(builder, self.servers)
     }
 }
 

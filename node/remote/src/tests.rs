@@ -242,7 +242,16 @@ async fn each_source_of_credentials_reaches_the_store_and_ignores_the_others() {
 #[test]
 fn wrong_flags_are_refused_without_quoting_a_secret() {
     let loopback = "http://127.0.0.1:1";
-    let cases: [(&str, &str, &[(&str, &str)], &str); 5] = [
+    let cases: [(&str, &str, &[(&str, &str)], &str); 6] = [
+        (
+            "gs://b",
+            loopback,
+            &[(
+                "GOOGLE_APPLICATION_CREDENTIALS",
+                r#"{"private_key": "SECRET@"}"#,
+            )],
+            "expected the path",
+        ),
         ("s3://b", loopback, &KEY[..1], "AWS_SECRET_ACCESS_KEY"),
         (
             "s3://user:SECRET@b",

@@ -106,6 +106,12 @@ impl RemoteLink {
                     .of(self.label)
                     .log();
             }
+            TierEvent::NothingToRestore { partition } => {
+                let text = "it begins empty, because the archive to restore has no index of it in this store".into();
+                about(Level::WARN, "archive_not_found", Some(partition), text)
+                    .of(self.label)
+                    .log();
+            }
             TierEvent::Emptied { archive } => {
                 let text =
                     format!("the deleted archive {archive} is removed from the remote store");

@@ -57,10 +57,22 @@ fn the_files_are_private_and_outlast_a_restart() {
         "kept\n"
     );
     assert!(as_admin(&broker, &data, "acl mode", "").contains("enforce"));
+    as_admin(
+        &broker,
+        &data,
+        "acl add --allow ANONYMOUS --consumer --topic a --group g",
+        "",
+    );
     drop(broker);
 
     let mut broker = started(dev(&data).stderr(Stdio::piped()));
     assert!(error_without_login(&broker).contains("AUTHORIZATION_FAILED"));
+    // A consumer may describe the partitions, but not the configs.
+    let described = crate::operate::tried(&broker, "topic describe a");
+    assert!(
+        String::from_utf8_lossy(&described.stdout).contains(" isr="),
+        "{described:?}"
+    );
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     let log = std::io::read_to_string(broker.process.stderr.take().expect("piped"));
     assert!(log.expect("text").contains("add --secure"));

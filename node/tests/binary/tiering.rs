@@ -4,7 +4,13 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::topic_ref;
+
 use crate::cluster::logged;
+use crate::http::tail::Tail;
+use crate::http::web::brokers;
 use crate::metrics::value;
 use crate::operate::{run, tried, wait_for_output};
 use crate::process::*;
@@ -58,6 +64,11 @@ fn printed(site: &Site, line: &str) -> String {
     let out = tier(site, line);
     assert!(out.status.success(), "{out:?}");
     String::from_utf8_lossy(&out.stdout).into()
+}
+
+fn only_archive(site: &Site) -> String {
+    let listed = printed(site, "ls");
+    listed.split_once('\t').expect("a row").0.into()
 }
 
 /// Lists the objects in order, while a broker may be deleting them.
@@ -139,8 +150,7 @@ fn a_new_cluster_restores_a_topic_and_goes_on_writing() {
 fn a_trim_of_the_original_keeps_what_a_restored_topic_borrows() {
     let site = Site::new("tier-borrowed");
     let broker = with_archive(&site);
-    let listed = printed(&site, "ls");
-    let (archive, _) = listed.split_once('\t').expect("a row");
+    let archive = only_archive(&site);
     let restore = format!("restore {archive} -b {}", broker.address);
     assert!(failed(&tier(&site, &restore)).contains("another name with --as"));
     printed(&site, &format!("{restore} --as again"));
@@ -157,6 +167,123 @@ fn a_trim_of_the_original_keeps_what_a_restored_topic_borrows() {
 }
 
 #[test]
+fn a_deleted_archive_goes_once_no_restored_topic_borrows_from_it() {
+    let site = Site::new("tier-lent");
+    let broker = with_archive(&site);
+    let archive_of = |topic: &str| {
+        let described = crate::access::json_of(&broker, &format!("topic describe {topic}"));
+        described["archive"]["name"]
+            .as_str()
+            .expect("a name")
+            .to_owned()
+    };
+    for (original, name) in [("t", "second"), ("second", "third")] {
+        let restore = format!("restore {} --as {name}", archive_of(original));
+        printed(&site, &format!("{restore} -b {}", broker.address));
+    }
+    run(&broker, "topic trim second --to end --execute");
+    wait_for_output(&broker, "topic describe second", "end=30 bytes=0");
+    // The controller would empty the first archive before that of a topic which is deleted later.
+    run(&broker, "topic rm t");
+    run(&broker, &format!("topic create later {TIERED}"));
+    let later = archive_of("later");
+    run(&broker, "topic rm later");
+    site.logged(&["archive_emptied", &later]);
+    assert_eq!(run(&broker, "consume third --until-end"), lines(0..30));
+    run(&broker, "topic rm second");
+    run(&broker, "topic trim third --to end --execute");
+    until(|| objects(&site).len().to_string(), |it| it == "0");
+}
+
+#[test]
+fn a_restore_takes_the_configs_of_the_last_upload() {
+    let site = Site::new("tier-configs");
+    let broker = broker_in(&site, "data");
+    run(&broker, &format!("topic create t --partitions 2 {TIERED}"));
+    let check = || format!("{:?}", tier(&site, "check").status.code());
+    until(check, |it| it == "Some(0)");
+    run(&broker, "topic alter t -c max.message.bytes=5000000");
+    client_with(&broker, &words("produce t --partition 0"), b"a\n");
+    wait_for_output(&broker, "topic describe t", "local_start=1");
+    let restore = format!("restore {} --as again", only_archive(&site));
+    printed(&site, &format!("{restore} -b {}", broker.address));
+    assert!(run(&broker, "topic describe again").contains("5000000"));
+    let absent = format!("{}/{}", "A".repeat(22), "0".repeat(32));
+    run(
+        &broker,
+        &format!("topic create empty -c seedlog.restore.from={absent}"),
+    );
+    site.logged(&["archive_not_found", "empty/0"]);
+}
+
+#[test]
+fn a_default_that_contradicts_a_topics_limits_blocks_only_their_change() {
+    let site = Site::new("tier-defaults");
+    let broker = broker_in(&site, "data");
+    run(
+        &broker,
+        "topic create t -c remote.storage.enable=true -c retention.ms=1h",
+    );
+    run(&broker, "cluster config set log.local.retention.ms=1d");
+    run(&broker, "topic alter t -c max.message.bytes=5000");
+    assert!(failed(&tried(&broker, "topic alter t -c retention.ms=2h")).contains("keeps more"));
+}
+
+#[test]
+fn a_follower_sends_a_consumer_with_a_rack_to_the_leader_for_the_archive() {
+    let site = Site::new("tier-follower");
+    let (broker, _) = brokers(&site, 3, "");
+    run(&broker, &format!("topic create t {TIERED}"));
+    client_with(&broker, &words("produce t"), b"a\n");
+    wait_for_output(&broker, "topic describe t", "local_start=1");
+    let Response::Metadata(metadata) = call(&broker, &Request::Metadata(Default::default())) else {
+        panic!("another response");
+    };
+    let described = crate::access::json_of(&broker, "topic describe t");
+    let leader = described["partitions"][0]["leader"]
+        .as_i64()
+        .expect("a leader") as i32;
+    let follower = metadata.brokers.iter().find(|it| it.node.0 != leader);
+    let address = format!("127.0.0.1:{}", follower.expect("a follower").port);
+    let fetch = |rack: &str| {
+        let request = Request::Fetch(FetchRequest {
+            topics: vec![TopicFetch::new(
+                topic_ref("t"),
+                vec![PartitionFetch::default()],
+            )],
+            rack_id: rack.into(),
+            ..Default::default()
+        });
+        let Response::Fetch(response) = call_at(&address, &request) else {
+            panic!("another response");
+        };
+        let part = &response.topics[0].partitions[0];
+        (part.error, part.preferred_read_replica.0)
+    };
+    until(
+        || format!("{:?}", fetch("r")),
+        |it| it == format!("(None, {leader})"),
+    );
+    assert_eq!(fetch(""), (ErrorCode::NotLeaderOrFollower, -1));
+}
+
+#[test]
+fn a_tail_goes_on_beside_a_partition_that_waits_for_the_store() {
+    let site = Site::new("tier-tail");
+    let (broker, webs) = brokers(&site, 1, "");
+    run(&broker, &format!("topic create t --partitions 2 {TIERED}"));
+    client_with(&broker, &words("produce t --partition 0"), b"archived\n");
+    wait_for_output(&broker, "topic describe t", "local_start=1");
+    let (store, away) = (site.0.join("data/remote"), site.0.join("away"));
+    fs::rename(&store, &away).expect("renamed");
+    client_with(&broker, &words("produce t --partition 1"), b"local\n");
+    let mut tail = Tail::open(&webs[0], "/topics/t/events?from=start");
+    assert_eq!(tail.next().1["value"], "local");
+    fs::rename(&away, &store).expect("renamed");
+    assert_eq!(tail.next().1["value"], "archived");
+}
+
+#[test]
 fn an_empty_partition_keeps_its_offsets_and_a_lost_index_fails_the_check() {
     let site = Site::new("tier-indexes");
     let broker = broker_in(&site, "data");
@@ -170,8 +297,7 @@ fn an_empty_partition_keeps_its_offsets_and_a_lost_index_fails_the_check() {
     run(&broker, &format!("topic alter t {TIERED}"));
     let check = || format!("{:?}", tier(&site, "check").status.code());
     until(check, |it| it == "Some(0)");
-    let listed = printed(&site, "ls");
-    let (archive, _) = listed.split_once('\t').expect("a row");
+    let archive = only_archive(&site);
     let restore = format!("restore {archive} --as again -b {}", broker.address);
     assert!(printed(&site, &restore).starts_with("0\t0\t0\n1\t5\t5\n"));
     client_with(
@@ -215,8 +341,7 @@ fn a_restore_from_a_store_that_the_cluster_does_not_use_creates_nothing() {
 fn a_partition_that_is_added_to_a_restored_topic_begins_empty() {
     let site = Site::new("tier-grow");
     let broker = with_archive(&site);
-    let listed = printed(&site, "ls");
-    let (archive, _) = listed.split_once('\t').expect("a row");
+    let archive = only_archive(&site);
     printed(
         &site,
         &format!("restore {archive} --as again -b {}", broker.address),
@@ -310,8 +435,7 @@ fn a_store_without_the_archive_fails_the_check_and_a_name_may_begin_with_a_hyphe
 fn a_partition_that_cannot_adopt_its_archive_is_unhealthy() {
     let site = Site::new("tier-adoption");
     drop(with_archive(&site));
-    let listed = printed(&site, "ls");
-    let (archive, _) = listed.split_once('\t').expect("a row");
+    let archive = only_archive(&site);
     let mut indexes = contents(&site.0.join("store"))
         .into_keys()
         .filter(|it| it.iter().any(|it| it == "index"));
@@ -335,6 +459,8 @@ fn a_partition_that_cannot_adopt_its_archive_is_unhealthy() {
         String::from_utf8_lossy(&health.stdout).contains("read the remote store (1): again/0"),
         "{health:?}"
     );
+    assert!(run(&broker, "cluster status").contains("offline"));
+    assert!(run(&broker, "cluster status --why again").contains("first read the remote store"));
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_base::logging::quorum::NO_CONTROLLER;
-use seedlog_client::archives::adopting;
 use seedlog_client::cluster::{self, CHUNK_SIZE, Partitions, is_unreadable};
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::queues;
@@ -12,7 +11,7 @@ use seedlog_client::{groups, http};
 use seedlog_core::api::DescribedQuorum;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::{ARCHIVE_ADOPTING, OFFSETS_TOPIC};
+use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_net::consumer::Offsets;
 
 use super::status::{Unhealthy, troubles};
@@ -124,7 +123,6 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
     let (mut found, full) = of_nodes(client, &quorum)?;
     let all = cluster::partitions(client)?;
     found.extend(of_partitions(&troubles(client, &all, &targets)?, &full));
-    found.extend(adopting_partitions(client, &all)?);
     let lagging = if found.iter().any(|it| it.kind == Kind::NoController) {
         Err(NO_CONTROLLER.into())
     } else {
@@ -142,24 +140,6 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
         )),
     });
     Ok(found)
-}
-
-/// These partitions have a leader in the metadata, but it serves nobody.
-fn adopting_partitions(
-    client: &mut Client,
-    all: &Partitions,
-) -> Result<Option<Finding>, ClientError> {
-    let by_topic = cluster::config(client, all, ARCHIVE_ADOPTING)?;
-    let each = by_topic.iter().flat_map(|(topic, value)| {
-        adopting(value)
-            .into_iter()
-            .map(move |it| format!("{topic}/{it}"))
-    });
-    Ok(Finding::about(
-        Kind::Offline,
-        "partitions whose leaders must first read the remote store",
-        each.collect(),
-    ))
 }
 
 /// Returns the problems of whole nodes, and the brokers whose disks are full.
@@ -230,14 +210,19 @@ fn of_nodes(
 }
 
 fn of_partitions(troubles: &[Unhealthy], full: &BTreeSet<NodeId>) -> Vec<Finding> {
+    let named = |is_wanted: &dyn Fn(&Unhealthy) -> bool| {
+        let partitions = troubles.iter().filter(|it| is_wanted(it));
+        partitions.map(|it| it.key.to_string()).collect()
+    };
     let states = PARTITION_STATES.iter().filter_map(|(kind, _, message)| {
-        let partitions = troubles.iter().filter(|it| it.kind == kind.name());
-        Finding::about(
-            *kind,
-            message,
-            partitions.map(|it| it.key.to_string()).collect(),
-        )
+        let partitions = named(&|it| it.kind == kind.name() && !it.is_adopting);
+        Finding::about(*kind, message, partitions)
     });
+    let states = states.chain(Finding::about(
+        Kind::Offline,
+        "partitions whose leaders must first read the remote store",
+        named(&|it| it.is_adopting),
+    ));
     let mut faults = BTreeMap::<_, Vec<String>>::new();
     for it in troubles {
         for (node, why) in &it.disk_faults {

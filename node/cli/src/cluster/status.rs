@@ -5,13 +5,14 @@
 use std::collections::BTreeMap;
 
 use seedlog_base::logging::writer::report_error;
+use seedlog_client::archives::adopting_partitions;
 use seedlog_client::cluster::{self, Partitions, ReassignmentTarget, TopicPartition};
 use seedlog_client::routing::Client;
 use seedlog_client::trouble::{self, KINDS, Loss};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::FEATURE;
+use seedlog_core::image::{ARCHIVE_ADOPTING, FEATURE};
 use seedlog_core::metadata::DATA_LOSS;
 use serde_json::{Value, json};
 
@@ -51,6 +52,8 @@ pub struct Unhealthy {
     target: Option<Vec<NodeId>>,
     /// Replicas with a disk fault, and the fault.
     pub disk_faults: Vec<(NodeId, String)>,
+    /// It has a leader, which must first read the remote store.
+    pub is_adopting: bool,
 }
 
 struct Status {
@@ -108,20 +111,24 @@ pub fn troubles(
     targets: &BTreeMap<TopicPartition, ReassignmentTarget>,
 ) -> Result<Vec<Unhealthy>, CommandError> {
     let min_isrs = cluster::config(client, all, "min.insync.replicas")?;
+    let adopting = adopting_partitions(&cluster::config(client, all, ARCHIVE_ADOPTING)?);
     let mut disk_faults = cluster::disk_faults(client, all);
     let troubles = all.iter().filter_map(|(key, it)| {
         let target = targets.get(key);
+        let is_adopting = it.leader != NodeId::NONE && adopting.contains(key);
         let kind = trouble::kind(
             it,
             min_isrs.get(&key.topic),
             target,
             disk_faults.contains_key(key),
+            is_adopting,
         )?;
         Some(Unhealthy {
             kind,
             key: key.clone(),
             target: target.map(|it| it.replicas.clone()),
             disk_faults: disk_faults.remove(key).unwrap_or_default(),
+            is_adopting,
         })
     });
     Ok(troubles.collect())

@@ -126,7 +126,7 @@ impl Checker<'_> {
     }
 }
 
-/// What the highest indexes say.
+/// What the highest indexes say. The check reads each again, because all together may not fit into memory.
 #[derive(Default)]
 struct Topics<'a> {
     /// The name of each archive's topic, and its number of partitions.

@@ -28,6 +28,8 @@ use crate::target::Target;
 
 /// The restore goes on without this command, so it stops waiting after this time without progress.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A node serves clients before it has put its key into the store.
+const NODE_KEY_WAIT: Duration = Duration::from_secs(10);
 /// The beginnings of the configs that a restored topic does not take over. They would delete its records at once, or
 /// they describe the old cluster.
 const NOT_RESTORED: [&str; 5] = [
@@ -46,13 +48,14 @@ pub struct Restore {
     /// The name of the new topic. The default is the name that the archive's topic had.
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
-    /// Ignore the forks that began at this time or later, such as 2026-12-19T18:00:00Z.
+    /// Ignore the forks that began at this time or later: an age such as 2h, or a time such as 2026-12-19T18:00:00Z.
     #[arg(long, value_name = "TIME", value_parser = time_ms)]
     before: Option<u64>,
     /// Number of replicas of each partition. The default is 3, or the number of brokers if that is smaller.
     #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// Set a topic config; may be repeated. The topic gets the configs of the old one, but unlimited retention.
+    /// Set a topic config; may be repeated. The topic gets the configs that the old one had at its last upload, except
+    /// retention.*, remote.*, min.insync.replicas and throttles. Its retention is unlimited.
     #[arg(long = "config", short = 'c')]
     configs: Vec<String>,
     #[command(flatten)]
@@ -70,8 +73,8 @@ fn time_ms(text: &str) -> Result<u64, &'static str> {
 
 /// What the partitions will adopt.
 struct Adopted {
-    /// The index that knows of the most partitions.
-    widest: Index,
+    /// The index that seems to be the latest, and so has the topic's last configs.
+    latest: Index,
     ends: BTreeMap<u32, i64>,
 }
 
@@ -81,23 +84,24 @@ async fn read(store: &Store, options: &Restore) -> Result<Adopted, CommandError>
     let forks = all.values().flat_map(|it| it.values());
     let forks =
         forks.filter_map(|it| Some(&it.iter().rfind(|(it, _)| it.time_ms < before_ms)?.1[..]));
-    let (mut widest, mut ends) = (None::<Index>, BTreeMap::new());
+    let (mut latest, mut ends) = (None::<Index>, BTreeMap::new());
     each_index(store, &Vec::from_iter(forks), |keys, index| {
         let index = index?;
         ends.insert(keys[0].partition, index.end());
-        widest = widest
+        let rank = |it: &Index| (it.partitions, it.entries.last().map(|it| it.aged_from_ms));
+        latest = latest
             .take()
-            .filter(|it| it.partitions > index.partitions)
+            .filter(|it| rank(it) > rank(&index))
             .or(Some(index));
         Ok(())
     })
     .await?;
-    let widest = widest
+    let latest = latest
         .ok_or_else(|| CommandError::failed("no fork of this archive began before that time"))?;
-    if let Some(absent) = without_index(widest.partitions, |it| ends.contains_key(&it)) {
+    if let Some(absent) = without_index(latest.partitions, |it| ends.contains_key(&it)) {
         report_error(&format!("warning: {absent}, and begin empty"));
     }
-    Ok(Adopted { widest, ends })
+    Ok(Adopted { latest, ends })
 }
 
 fn configs(options: &Restore, index: &Index) -> Result<Vec<NewConfig>, CommandError> {
@@ -155,6 +159,21 @@ fn await_adoption(
     Ok(all)
 }
 
+/// Fails if the cluster has another store. The topic would be empty, and waiting producers would write to it.
+async fn await_node_key(store: &Store, cluster_id: &str) -> Result<(), CommandError> {
+    let began = Instant::now();
+    while !store.is_used_by(cluster_id).await? {
+        if began.elapsed() > NODE_KEY_WAIT {
+            return Err(CommandError::failed(format!(
+                "no node of the cluster {cluster_id} has used {}. Start the nodes with that store, or copy the archive into theirs",
+                store.name()
+            )));
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    Ok(())
+}
+
 /// The usual advice would create a plain topic under the name.
 fn refusal(error: ClientError) -> CommandError {
     match error.code() {
@@ -170,24 +189,17 @@ fn refusal(error: ClientError) -> CommandError {
 
 pub fn restore(runtime: &Runtime, options: &Restore, output: Output) -> Result<(), CommandError> {
     let store = open(&options.store)?;
-    let Adopted { widest, ends } = &runtime.block_on(read(&store, options))?;
-    let name = options.name.as_ref().unwrap_or(&widest.topic);
-    let partitions = i32::try_from(widest.partitions).unwrap_or(i32::MAX);
+    let Adopted { latest, ends } = &runtime.block_on(read(&store, options))?;
+    let name = options.name.as_ref().unwrap_or(&latest.topic);
+    let partitions = i32::try_from(latest.partitions).unwrap_or(i32::MAX);
     let client = &mut options.target.connect()?;
-    // The topic would be empty, and waiting producers would write to it.
-    let cluster_id = cluster(client)?.cluster_id;
-    if !runtime.block_on(store.is_used_by(&cluster_id))? {
-        return Err(CommandError::failed(format!(
-            "no node of the cluster {cluster_id} has used {}. Start the nodes with that store, or copy the archive into theirs",
-            store.name()
-        )));
-    }
+    runtime.block_on(await_node_key(&store, &cluster(client)?.cluster_id))?;
     create_topic(
         client,
         name,
         partitions,
         options.replication_factor,
-        configs(options, widest)?,
+        configs(options, latest)?,
     )
     .map_err(refusal)?;
     report_error(&format!(

@@ -227,8 +227,9 @@ fn describe(
     // A partition without a leader is what an operator most needs to see.
     let mut led = topic.clone();
     led.partitions.retain(|it| it.leader.0 >= 0);
-    let mut configs = topic_configs(client, name)?;
-    let tiers = archive::Tiers::of(client, &mut led, &configs)?;
+    // A user who may not read the configs still gets the partitions.
+    let configs = topic_configs(client, name);
+    let tiers = archive::Tiers::of(client, &mut led, configs.as_deref().unwrap_or_default())?;
     let (starts, ends) = (
         offsets(client, &led, EARLIEST)?,
         offsets(client, &led, LATEST)?,
@@ -239,7 +240,7 @@ fn describe(
         ends,
     };
     if output == Output::Json {
-        let mut json = description.json(&configs);
+        let mut json = description.json(&configs?);
         tiers.iter().for_each(|it| json["archive"] = it.json());
         return print_json(&json);
     }
@@ -249,6 +250,7 @@ fn describe(
         _ => description.print_lines()?,
     }
     tiers.iter().try_for_each(|it| it.print(output))?;
+    let mut configs = configs?;
     configs.retain(|it| all || it.source == SOURCE_TOPIC);
     let rows = (configs.iter()).map(|it| {
         [

@@ -21,7 +21,7 @@ pub fn write(shards: &[TierReport], page: &mut Page) -> fmt::Result {
     )?;
     page.counter(
         "seedlog_remote_failed_operations",
-        "Operations on the remote store that were denied, or whose outcome is unknown",
+        "Operations on the remote store that were denied or have an unknown outcome, and reads of absent or damaged objects",
         sum(|it| it.failed_operations),
     )?;
     page.gauge(

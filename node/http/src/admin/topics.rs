@@ -9,6 +9,7 @@ use seedlog_client::topics::{
 use seedlog_core::api::AclOperation::{Alter, Create, Delete, Describe};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::RESTORE_FROM;
 use seedlog_net::consumer::metadata_request;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -178,13 +179,21 @@ pub async fn create(http: &mut HttpRequest) -> Result<Reply, ApiError> {
     let validate_only = body.validate_only.unwrap_or(false);
     let topic = body.into_topic()?;
     let name = &topic.name.clone();
+    let restores = topic.configs.iter().any(|it| it.name == RESTORE_FROM);
     let request = Request::CreateTopics(CreateTopicsRequest {
         topics: vec![topic],
         timeout_ms: TIMEOUT_MS,
         validate_only,
     });
     let response = change(http, request, &format!("topic {name}")).await;
-    let response = response.map_err(needs_on_topic(Create, name))?;
+    let response = response
+        .map_err(needs_on_topic(Create, name))
+        .map_err(|mut error| {
+            if restores && error.code == ApiError::FORBIDDEN {
+                error.message += ", and a restore needs ALTER on the cluster";
+            }
+            error
+        })?;
     let created = response!(CreateTopics, response)
         .topics
         .pop()

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_client::archives::adopting_partitions;
 use seedlog_client::cluster::{self, Disk, DiskFaults, Partitions, TIMEOUT_MS, TopicPartition};
 use seedlog_client::response;
 use seedlog_client::trouble::{self, KINDS};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::ARCHIVE_ADOPTING;
 use seedlog_core::metadata::DATA_LOSS;
 use serde_json::{Value, json};
 
@@ -104,7 +106,9 @@ pub async fn troubles(
         ))?)
     };
     let min_isrs = config(survey, all, "min.insync.replicas");
-    let (targets, min_isrs, faults) = tokio::join!(targets, min_isrs, disk_faults(survey, all));
+    let adopting = async { adopting_partitions(&config(survey, all, ARCHIVE_ADOPTING).await) };
+    let (targets, min_isrs, adopting, faults) =
+        tokio::join!(targets, min_isrs, adopting, disk_faults(survey, all));
     let targets = survey.note("reassignments", targets).unwrap_or_default();
     let troubles = all.iter().filter_map(|(key, it)| {
         let kind = trouble::kind(
@@ -112,6 +116,7 @@ pub async fn troubles(
             min_isrs.get(&key.topic),
             targets.get(key),
             faults.contains_key(key),
+            adopting.contains(key),
         );
         Some((key.clone(), kind?))
     });

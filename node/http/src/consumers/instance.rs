@@ -222,7 +222,7 @@ impl Instance {
         let obstacles = reader.read(client, &mut after, page, decoder).await?;
         self.reset(client, &obstacles.out_of_range).await?;
         after.retain(|key, _| !obstacles.out_of_range.contains(key));
-        match obstacles.lasting {
+        match obstacles.lasting.or(obstacles.unreadable) {
             Some(error) if page.is_empty() => Err(error),
             _ => Ok(after),
         }

@@ -12,5 +12,5 @@ mod registry;
 mod rights;
 mod search;
 mod slips;
-mod tail;
+pub mod tail;
 pub mod web;
