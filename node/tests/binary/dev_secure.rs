@@ -70,7 +70,7 @@ fn the_files_are_private_and_outlast_a_restart() {
     // A consumer may describe the partitions, but not the configs.
     let described = crate::operate::tried(&broker, "topic describe a");
     assert!(
-        String::from_utf8_lossy(&described.stdout).contains(" isr="),
+        String::from_utf8_lossy(&described.stdout).contains(" end=1"),
         "{described:?}"
     );
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
