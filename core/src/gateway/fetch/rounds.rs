@@ -256,7 +256,7 @@ impl Gateway {
     }
 
     /// Makes a fetch respond with the records that it has, after its current round. A parked group member gets a
-    /// retriable error.
+    /// retriable error. The lags that leaders have not reported yet stay unknown.
     pub fn respond_now(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
@@ -269,6 +269,10 @@ impl Gateway {
                 if groups.is_parked && !planted!(turn, WaitingMemberNeverReleased) =>
             {
                 let response = groups.respond_now();
+                return self.reply(turn, token, response);
+            }
+            Awaited::Lags(lags) => {
+                let response = lags.take_response();
                 return self.reply(turn, token, response);
             }
             _ => return,

@@ -582,11 +582,11 @@ impl Gateway {
                 self.reply(turn, token, response);
                 return self.close(turn, conn, CloseReason::LoginFailed);
             }
-            Awaited::Lags(lags) => {
-                let response = lags.take_response();
-                return self.reply(turn, token, response);
-            }
-            Awaited::Fetch(_) | Awaited::Share(_) | Awaited::LoginJob | Awaited::TimedOut => return,
+            Awaited::Fetch(_)
+            | Awaited::Share(_)
+            | Awaited::Lags(_)
+            | Awaited::LoginJob
+            | Awaited::TimedOut => return,
         };
         in_flight.awaits = Awaited::TimedOut;
         let reply_to = in_flight.take_reply_to();
