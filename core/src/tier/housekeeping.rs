@@ -85,6 +85,8 @@ pub struct Housekeeping {
     sweep: Option<(Subject, Sweep)>,
     same_store: SameStoreCheck,
     to_sweep: BTreeSet<PartitionId>,
+    /// The partitions that get their sweep before any of `to_sweep`, so that long sweeps starve no other.
+    round: BTreeSet<PartitionId>,
     failed_sweeps: Vec<PartitionId>,
     emptying: BTreeMap<Uuid, Emptying>,
     announce_pause: Pause,
@@ -177,7 +179,13 @@ impl Housekeeping {
         {
             return Some((Subject::Archive(*id), Sweep::of_archive(&name(*id))));
         }
-        std::iter::from_fn(|| self.to_sweep.pop_first()).find_map(|id| {
+        let next = || {
+            if self.round.is_empty() {
+                std::mem::swap(&mut self.round, &mut self.to_sweep);
+            }
+            self.round.pop_first()
+        };
+        std::iter::from_fn(next).find_map(|id| {
             let archive = turn.image.archives().of_topic(id.topic)?;
             let pointer = archive
                 .pointer(id.index)
