@@ -27,7 +27,7 @@ pub(super) fn check_deleted(
     request: &NewLogStart,
     response: &RecordsDeleted,
 ) -> Verdict {
-    let Served { id, then, now } = served;
+    let Served { id, then, now, .. } = served;
     let offset = if request.offset == LATEST {
         then.watermark
     } else {

@@ -13,6 +13,8 @@ pub struct Served {
     pub id: PartitionId,
     pub then: ReplicaOffsets,
     pub now: ReplicaOffsets,
+    /// The highest start of an archive in that time.
+    pub archive_start_max: Option<i64>,
 }
 
 impl Served {
@@ -35,10 +37,11 @@ impl Served {
     /// The starts that clients may have seen. The start of an archive goes with it, before the disk may have followed.
     pub fn starts(&self) -> RangeInclusive<i64> {
         let Served { then, now, .. } = self;
-        match then.archive_start {
-            Some(start) => start.min(now.lowest_start())..=start.max(now.highest_start()),
-            None => then.lowest_start()..=now.highest_start(),
-        }
+        let lowest = match then.archive_start {
+            Some(start) => start.min(now.lowest_start()),
+            None => then.lowest_start(),
+        };
+        lowest..=now.highest_start().max(self.archive_start_max.unwrap_or(0))
     }
 
     pub fn check_start(&self, start: i64) -> Verdict {

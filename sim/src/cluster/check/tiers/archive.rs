@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use seedlog_core::batch::{BatchHeader, verify};
 use seedlog_core::format::archive::{Entry, Folder, Index, Page, Table};
-use seedlog_core::image::{ArchiveName, Fork, Part};
+use seedlog_core::image::{ArchiveName, Fork, Part, Pointer};
 use seedlog_net::records;
 
 use crate::cluster::clients::restorer::Restorable;
@@ -26,6 +26,16 @@ pub fn read(objects: &Objects, part: &Part) -> Result<Bytes, Violation> {
     let bytes = object.slice(range.start as usize..range.end as usize);
     part.verify(&bytes).map_err(|it| damaged(&part.key, it.0))?;
     Ok(bytes)
+}
+
+/// Returns the end of a pointer, or that of its index if a trim has passed it.
+pub fn indexed_end(objects: &Objects, pointer: &Pointer) -> i64 {
+    if !pointer.is_empty() {
+        return pointer.end;
+    }
+    let bytes = pointer.index.as_ref().and_then(|it| read(objects, it).ok());
+    let index = bytes.and_then(|it| Index::decode(&it).ok());
+    index.map_or(0, |it| it.end().min(pointer.end))
 }
 
 /// What an index leads to.
@@ -107,6 +117,8 @@ impl Restorable {
         for entry in Listed::of(objects, key, index)?.objects {
             let (table, mut batches) = contents(objects, &entry)?;
             batches.retain(|(it, _)| it.record_count > 0 && it.next_offset() > index.start);
+            // A fork that begins within a batch borrows that batch, and uploads it too.
+            batches.retain(|(_, it)| all.batches.back() != Some(it));
             for (header, batch) in batches {
                 let is_aborted = is_aborted(&table, &header);
                 all.aborted.extend(is_aborted.then_some(header.base_offset));

@@ -25,6 +25,8 @@ use crate::cluster::world::store::Objects;
 struct Archived {
     archive: Uuid,
     pointer: Pointer,
+    /// The pointer's end, as far as its index has it. A trim can raise that end first, and a recovery may undo the trim.
+    indexed_end: i64,
     /// The keys to which the pointer leads.
     keys: BTreeSet<String>,
     /// Every batch that a pointer has led to, by base offset.
@@ -111,6 +113,17 @@ impl Judge {
             put: self.put.clone(),
             put_before: self.put.clone(),
             backup: backup.map(numbers),
+        }
+    }
+
+    /// Takes a pointer of a restored cluster. Its backup may have had a later one than was committed at that time.
+    fn note_backup_of(&mut self, id: PartitionId, pointer: &Pointer) {
+        let index = pointer.index.as_ref();
+        if let Some(numbers) = &mut self.backup
+            && index.is_some_and(|it| self.put_before.contains(&it.key))
+        {
+            let number = numbers.entry(id).or_default();
+            *number = pointer.number.max(*number);
         }
     }
 

@@ -8,7 +8,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::image::Pointer;
 
 use super::Archived;
-use super::archive::{Listed, contents, is_aborted};
+use super::archive::{Listed, contents, indexed_end, is_aborted};
 use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::world::World;
 use crate::cluster::world::store::{DEADLINE_US, LATE_US};
@@ -88,6 +88,8 @@ impl World {
             .compared_in
             .take_if(|_| archived.pointer.fork != pointer.fork);
         archived.pointer = pointer.clone();
+        archived.indexed_end = indexed_end(&self.store.objects, &pointer);
+        self.tiers.note_backup_of(id, &pointer);
         if let Some(before) = &before {
             let start = self.monitor.commits.get(&id).map_or(0, |it| it.start);
             archived.was_overtaken |= start > before.end;

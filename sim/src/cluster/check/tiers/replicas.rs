@@ -33,7 +33,9 @@ impl World {
             .partitions
             .get_mut(&id)
             .filter(|it| start <= it.pointer.end)?;
-        let from = archived.local_start.max(archived.pointer.start);
+        // A former leader may have deleted more than the pointer says, before tiering began.
+        let judged = self.monitor.commits.get(&id).map_or(0, |it| it.start);
+        let from = archived.local_start.max(archived.pointer.start).max(judged);
         archived.local_start = start.max(from);
         Some(from..start)
     }
@@ -90,7 +92,7 @@ impl World {
             let end = archived
                 .pointer
                 .end
-                .max(inherited.map_or(0, |it| it.pointer.end));
+                .max(inherited.map_or(0, |it| it.indexed_end));
             require!(
                 log.end() >= end,
                 "tier-differs",

@@ -35,7 +35,7 @@ impl Plan {
             upload_ms: draw.pick(&[300, 1_000, 3_000]),
         });
         // The metadata may fill a sixteenth of a journal, and has a pointer for each tiered partition. Tenants add topics.
-        self.journal_kib = self.journal_kib.max(512 << self.security);
+        self.journal_kib = self.journal_kib.max(768 + 256 * self.security);
         // Only `sim 3` has a line for this workload.
         self.is_sim_3 = true;
         let is_rough = self.faults.len() > 4 && !super::has_harmless_faults(self.seed);
