@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use seedlog_core::batch::BatchHeader;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::log::Log;
 use seedlog_core::partition::Replica;
 use seedlog_net::records;
 
 use crate::cluster::check::audit::stored_bytes;
+use crate::cluster::check::commits::Commits;
 use crate::cluster::check::configs::{has_setting, setting};
+use crate::cluster::history::{is_commit_marker, records_in};
 use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::scenario::workload::{COPY_DISABLE, LOCAL_RETENTION_MS, UNCLEAN};
 use crate::cluster::world::World;
@@ -23,6 +26,21 @@ fn remembered(log: &Log) -> BTreeSet<(i64, i64)> {
     producers
         .flat_map(|(id, _, batches)| batches.map(move |it| (it.2, id)))
         .collect()
+}
+
+/// Whether a later epoch or an abort has voided this batch. A replica that has restarted misses the markers in between,
+/// and still remembers it.
+fn is_voided(commits: &Commits, base: i64, producer: i64) -> bool {
+    let mut later = commits.batches.range(base..).map(|(_, it)| it);
+    let epoch = later.next().map_or(i16::MAX, |it| it.0.producer_epoch);
+    let aborts = |header: &BatchHeader, bytes| {
+        let is_commit = records_in(header, bytes).and_then(|it| is_commit_marker(header, &it));
+        is_commit.is_ok_and(|it| !it)
+    };
+    later.any(|(it, bytes)| {
+        it.producer_id == producer
+            && (it.producer_epoch > epoch || (it.is_control() && aborts(it, bytes)))
+    })
 }
 
 impl World {
@@ -137,15 +155,6 @@ impl World {
             let too_old = owed.iter().rev().nth(PRODUCER_BATCHES);
             crowded.extend(too_old.map(|it| (id, it.0 + 1)));
             let from = from.max(archived.producers_from);
-            // A replica that has restarted misses the markers in between, and keeps a producer's ended epoch.
-            let has_ended = |base: i64, producer: i64| {
-                let mut later = self.monitor.commits[&id]
-                    .batches
-                    .range(base..)
-                    .map(|(_, it)| &it.0);
-                let epoch = later.next().map_or(i16::MAX, |it| it.producer_epoch);
-                later.any(|it| it.producer_id == producer && it.producer_epoch > epoch)
-            };
             let is_level = |it: &&Replica| {
                 (it.log().end(), it.high_watermark()) == (leader.log().end(), leader.log().end())
             };
@@ -154,7 +163,8 @@ impl World {
                 let newest = owed.iter().rev().take(PRODUCER_BATCHES);
                 for (base, producer) in newest.filter(|it| (from..log.start()).contains(&it.0)) {
                     require!(
-                        known.contains(&(*base, *producer)) || has_ended(*base, *producer),
+                        known.contains(&(*base, *producer))
+                            || is_voided(&self.monitor.commits[&id], *base, *producer),
                         "producers",
                         "{id:?}: a follower does not know the batch of producer {producer} at offset {base}"
                     );
