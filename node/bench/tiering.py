@@ -131,18 +131,31 @@ def replace(binary: Path, folder: Path) -> None:
     print_table(["a wiped replica of 2 GiB rejoins the ISR"], table, {"ratio": ("tiered", "untiered")})
 
 
+def keep_objects(broker: Broker, count: int) -> None:
+    """Writes 10,000 objects, and keeps the last ones. A start reads the journal, so its time depends on what was written."""
+    broker.seedlog("topic", "create", "t", "--partitions=4", *TIERED, "-c", "local.retention.ms=1",
+                   "-c", "local.retention.bytes=1")
+    fill(broker, "t", 10_000 << 12, "--batch-size=4KiB")
+    wait_until_archived(broker.binary, broker.addr, "t")
+
+    def sizes() -> list[int]:
+        return [it["archived_bytes"] for it in tiers(broker.binary, broker.addr, "t")]
+
+    kept = max(sizes()) * count // 10_000
+    broker.seedlog("topic", "alter", "t", "-c", f"retention.bytes={kept}")
+    wait_until("retention", lambda: max(sizes()) < 1.2 * kept, LIMIT_SECONDS)
+
+
 def start(binary: Path, folder: Path) -> None:
     table, objects = new_table(), "--config=remote.object.bytes=4KiB"
     with dev(binary, folder / "large", objects) as large, dev(binary, folder / "small", objects) as small:
         brokers = [(10_000, large), (1_000, small)]
         for count, broker in brokers:
-            broker.seedlog("topic", "create", "t", "--partitions=4", *TIERED, "-c", "local.retention.ms=1")
-            fill(broker, "t", count << 12, "--batch-size=4KiB")
-            wait_until_archived(broker.binary, broker.addr, "t")
+            keep_objects(broker, count)
         for number in range(RUNS):
             for count, broker in rotated(brokers, number):
                 table["start, ms",][f"{count} objects"].append(restart(broker))
-                broker.seedlog("consume", "t", "-n", "1")
+                broker.seedlog("consume", "t", "-n", "1", "--format=json")
                 table["memory, MiB",][f"{count} objects"].append(resident_bytes(broker.process.pid) / 2**20)
     print_table(["a start, and one read"], table, {"ratio": ("10000 objects", "1000 objects")})
 

@@ -16,6 +16,8 @@ use crate::image::Pointer;
 
 /// The chunks that one Get reads ahead.
 const CHUNKS_AHEAD: usize = 8;
+/// The runs of that size that are read ahead. Their Gets overlap, which hides the latency of a bucket.
+const RUNS_AHEAD: usize = 5;
 const POSITIONS_MAX: usize = 4_096;
 
 /// Which batch a reader wants, at or after its offset.
@@ -239,6 +241,14 @@ pub fn objects_of(loader: &mut Loader, page: &Entry) -> Progress<Vec<Entry>> {
     Poll::Ready(objects.map_err(|it| Failure::damaged(&page.part.key, it)))
 }
 
+fn object_at(loader: &mut Loader, pointer: &Pointer, offset: i64) -> Progress<Option<Entry>> {
+    if offset >= pointer.end {
+        return Poll::Ready(Ok(None));
+    }
+    let reached = Cursor::new(offset, Wanted::Next).reach_object(loader, pointer);
+    reached.map_ok(Result::ok)
+}
+
 /// Detects the readers that go through an archive in order, and reads ahead for them.
 #[derive(Clone, Debug, Default)]
 pub struct ReadAhead {
@@ -258,16 +268,16 @@ impl ReadAhead {
         total
     }
 
-    /// Requests the rest of the run of chunks that holds `offset`, and the next run.
+    /// Requests the rest of the run of chunks that holds `offset`, and the next runs.
     pub fn request(loader: &mut Loader, pointer: &Pointer, mut offset: i64) -> Progress<()> {
-        for _ in 0..2 {
-            let mut cursor = Cursor::new(offset, Wanted::Next);
-            if offset >= pointer.end {
-                break;
-            }
-            let Ok(object) = ready!(cursor.reach_object(loader, pointer))? else {
+        for _ in 0..RUNS_AHEAD {
+            let Some(object) = ready!(object_at(loader, pointer, offset))? else {
                 break;
             };
+            // No Get of the next object can begin without its table.
+            if let Poll::Ready(Ok(Some(next))) = object_at(loader, pointer, object.end) {
+                _ = loader.table(&next.part);
+            }
             let table = ready!(loader.table(&object.part))?;
             let first = table.chunks.partition_point(|it| it.end <= offset);
             let run = table.chunks[first..]
