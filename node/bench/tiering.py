@@ -132,7 +132,7 @@ def replace(binary: Path, folder: Path) -> None:
 
 
 def keep_objects(broker: Broker, count: int) -> None:
-    """Writes 10,000 objects, and keeps the last ones. A start reads the journal, so its time depends on what was written."""
+    """Writes 10,000 objects, and keeps the last ones. A start reads the journal, so it depends on the writes."""
     broker.seedlog("topic", "create", "t", "--partitions=4", *TIERED, "-c", "local.retention.ms=1",
                    "-c", "local.retention.bytes=1")
     fill(broker, "t", 10_000 << 12, "--batch-size=4KiB")
