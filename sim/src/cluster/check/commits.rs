@@ -162,6 +162,15 @@ impl Commits {
         self.batches.range(first..end).map(|(_, batch)| batch)
     }
 
+    /// Whether the known batches leave no gap from this offset on.
+    pub fn knows_all_from(&self, offset: i64) -> bool {
+        let mut headers = self.overlapping(offset..self.end).map(|it| &it.0);
+        let reached = headers.try_fold(offset, |at, it| {
+            (it.base_offset <= at).then(|| it.next_offset())
+        });
+        reached >= Some(self.end)
+    }
+
     /// Returns an upper bound on the bytes that this log holds from this offset on. As in Kafka, `retention.bytes`
     /// counts uncommitted batches too, even those of a deposed leader in whose place others are committed.
     pub fn bytes_from(&self, offset: i64, log: Option<&Log>) -> u64 {

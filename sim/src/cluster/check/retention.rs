@@ -112,7 +112,10 @@ impl World {
         // A broker counts whole milliseconds.
         let now_us = self.now_us + (ahead_ms + 1) * 1_000;
         let log = node.and_then(|it| self.nodes[it].logs().find(|it| it.id() == id));
-        let leaves_enough = commits.bytes_from(start, log) >= limits.bytes;
+        // A recovered world has not seen the batches that were in segments by then.
+        let is_size_unknown =
+            self.history.is_recovered && limits.bytes < u64::MAX && !commits.knows_all_from(start);
+        let leaves_enough = is_size_unknown || commits.bytes_from(start, log) >= limits.bytes;
         let is_old =
             |offset, timestamp| age_ms(topic, commits, offset, timestamp, now_us) >= limits.ms;
         let have_expired = if topic.effective().compacts {

@@ -73,6 +73,8 @@ pub struct Drills {
     pub are_over: bool,
     /// The last arrival of a request that may replace or remove a static member, by group and instance id.
     pub claimed_us: BTreeMap<(String, String), u64>,
+    /// The times in which a shard has had no memory for heartbeats. The last may have no end yet.
+    congestions: Vec<Range<u64>>,
 }
 
 impl Members {
@@ -119,6 +121,24 @@ impl Members {
 }
 
 impl Drills {
+    pub fn note_congestion(&mut self, now_us: u64, is_congested: bool) {
+        match self.congestions.last_mut().filter(|it| it.end == u64::MAX) {
+            Some(open) if !is_congested => open.end = now_us,
+            None if is_congested => self.congestions.push(now_us..u64::MAX),
+            _ => {}
+        }
+    }
+
+    /// Returns how much of this time a coordinator does not count against a member's timeouts.
+    pub fn congested_us(&self, time: Range<u64>) -> u64 {
+        let within = |it: &Range<u64>| {
+            it.end
+                .min(time.end)
+                .saturating_sub(it.start.max(time.start))
+        };
+        self.congestions.iter().map(within).sum()
+    }
+
     /// Takes the fault that is due, and returns it with the group whose coordinator it targets.
     pub fn take_fault(&mut self) -> Option<(&'static str, Kind)> {
         let drill = self.drill.as_mut()?;

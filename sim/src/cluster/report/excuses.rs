@@ -31,7 +31,7 @@ excuses! {
     UnknownProducer = "unknown-producer", UnknownProducerMustStartAtZero,
         "A sound leader asks again for a batch whose predecessor is not in its log.";
     PoolFull = "pool-full", UnansweredRequestLeaksMemory,
-        "A sound broker refuses, delays or shortens a request, or closes a starved connection, while its memory pool is full.";
+        "A sound broker refuses, delays or shortens a request, or closes a starved connection, while its memory pool is full. A group's timeouts stand still for that time.";
     DeletionWithElr = "deletion-with-elr", DeleteRecordsBeforeSync,
         "DeleteRecords does not wait for a replica in the ELR, which may lead later with its old log start.";
     UnsyncedGeneration = "unsynced-generation", DeleteOffsetsOfSubscribedTopic,

@@ -107,8 +107,21 @@ impl World {
         }
     }
 
+    fn note_congestion(&mut self) {
+        let mut pools = self
+            .nodes
+            .iter()
+            .flat_map(|it| &it.shards)
+            .map(|it| it.pools());
+        let is_congested = self.plan.small_pools > 0 && pools.any(|it| !it.requests.has_space());
+        self.history
+            .drills
+            .note_congestion(self.now_us, is_congested);
+    }
+
     /// Reads what a shard has newly committed, and passes it to the checkers.
     fn look_at_logs(&mut self, place: ShardAddress) -> Verdict {
+        self.note_congestion();
         let shard = &self.nodes[place.node].shards[place.shard];
         let newest = self.monitor.newest().offset();
         let replaced = self.monitor.unadmitted;

@@ -14,6 +14,7 @@ use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::Phase;
 use crate::cluster::history::drills::{Action, Drill, MEMBER_GROUPS, SLOTS};
+use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{Verdict, Violation, require};
 use crate::cluster::scenario::plan::Kind;
 use crate::cluster::scenario::workload::{SHORT_SESSION_MS, TopicPlan};
@@ -138,7 +139,7 @@ impl GroupOperator {
     }
 
     /// Whether all groups are stable. Fails if that is overdue.
-    fn are_stable(cx: &Context) -> Result<bool, Violation> {
+    fn are_stable(cx: &mut Context) -> Result<bool, Violation> {
         let history = &*cx.history;
         let drills = &cx.history.drills;
         let now_us = cx.findings.now_us;
@@ -163,7 +164,13 @@ impl GroupOperator {
         };
         for (name, members) in &drills.groups {
             if let Some(why) = members.unstable(&history.metadata, since_us) {
-                require!(now_us < since_us + within_us, "G6", "{name}: {why}");
+                let due_us = since_us + within_us;
+                let was_held = || now_us < due_us + drills.congested_us(since_us..now_us);
+                require!(
+                    now_us < due_us || cx.findings.excuses(Excuse::PoolFull, was_held()),
+                    "G6",
+                    "{name}: {why}"
+                );
                 return Ok(false);
             }
         }
