@@ -101,12 +101,18 @@ impl World {
                 "{member} of group {group} holds offset {} of {id:?}, and its acknowledgement is refused",
                 all[0].0
             );
+            // A leader begins a new epoch after the controller, and forgets its queues only then.
+            let offsets = self.monitor.commits[&id].offsets.get(&arrival.place.node);
+            let epoch_at = |at_us| offsets?.before(at_us)?.leads;
             let period = self.queues.queues.entry(queue).or_default();
             let is_confirmed = |&(offset, kind): &(i64, AcknowledgeType)| {
                 let key = (arrival.node(), offset, member.into(), kind);
                 let since_us = period.confirmed_us.get(&key);
+                // A refusal may leave after the confirmation of a later request.
                 since_us.is_some_and(|it| {
-                    self.now_us < it + REPEATS_US
+                    *it <= arrival.since_us
+                        && self.now_us < it + REPEATS_US
+                        && epoch_at(*it) == epoch_at(self.now_us)
                         && self.history.metadata.has_led(id, arrival.node(), *it)
                 })
             };
