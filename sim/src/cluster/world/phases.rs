@@ -30,6 +30,8 @@ const CHATTER_MAX: u64 = 25;
 const PHASE_WITHIN_US: u64 = 30_000_000;
 /// The deadline of the reading phase, which includes group drills and compaction. Those have their own deadlines.
 const READING_WITHIN_US: u64 = 60_000_000;
+/// What each archived batch adds to that. A fetch gets one chunk, and a seed's chunks are as small as a batch.
+const ARCHIVED_BATCH_US: u64 = 20_000;
 /// The longest idle time with the power on. A cluster that idles for longer is powered off meanwhile.
 const POWERED_FOR_S: u64 = 3_600;
 /// The longest retention time that a run waits out at its end.
@@ -200,7 +202,7 @@ impl World {
     fn proceed(&mut self, reached: Verdict, next: Phase) -> Verdict {
         let phase = self.history.phase;
         let within_us = match phase {
-            Phase::Reading => READING_WITHIN_US,
+            Phase::Reading => READING_WITHIN_US + self.tiers.batches() * ARCHIVED_BATCH_US,
             _ => PHASE_WITHIN_US,
         };
         match reached {

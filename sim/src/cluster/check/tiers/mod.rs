@@ -69,6 +69,14 @@ impl Judge {
         self.partitions.get(&id).is_some_and(|it| it.was_overtaken)
     }
 
+    /// Counts the batches that pointers have led to.
+    pub fn batches(&self) -> u64 {
+        self.partitions
+            .values()
+            .map(|it| it.batches.len() as u64)
+            .sum()
+    }
+
     /// Returns the end of a partition's archive.
     pub fn end(&self, id: PartitionId) -> Option<i64> {
         self.partitions.get(&id).map(|it| it.pointer.end)
