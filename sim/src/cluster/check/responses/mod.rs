@@ -262,16 +262,7 @@ impl World {
         let commits = self.monitor.commits.get(&id)?;
         let offsets = commits.offsets.get(&arrival.place.node)?;
         let then = *offsets.before(arrival.since_us)?;
-        let since = offsets
-            .since(arrival.since_us)
-            .iter()
-            .map(|(_, it)| it.archive_start);
-        let served = Served {
-            id,
-            then,
-            now: *offsets.last()?,
-            archive_start_max: since.fold(then.archive_start, Option::max),
-        };
+        let served = Served::new(id, then, offsets.since(arrival.since_us));
         let is_same = served.then.life == arrival.place.life
             && resolve(self.monitor.newest(), topic, index) == Some(id);
         (is_same && !self.monitor.lossy.contains(&id)).then_some(served)

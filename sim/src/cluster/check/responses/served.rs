@@ -13,11 +13,27 @@ pub struct Served {
     pub id: PartitionId,
     pub then: ReplicaOffsets,
     pub now: ReplicaOffsets,
-    /// The highest start of an archive in that time.
-    pub archive_start_max: Option<i64>,
+    /// The lowest and the highest start in that time, if the replica has had an archive. The start of an archive goes with
+    /// it, before the disk may have followed.
+    tiered_starts: Option<(i64, i64)>,
 }
 
 impl Served {
+    /// `since` has the replica's later offsets, in order.
+    pub fn new(id: PartitionId, then: ReplicaOffsets, since: &[(u64, ReplicaOffsets)]) -> Served {
+        let all = || since.iter().map(|it| &it.1).chain([&then]);
+        let lowest = all().map(ReplicaOffsets::lowest_start).min();
+        let highest = all().map(ReplicaOffsets::highest_start).max();
+        Served {
+            id,
+            then,
+            now: since.last().map_or(then, |it| it.1),
+            tiered_starts: lowest
+                .zip(highest)
+                .filter(|_| all().any(|it| it.archive_start.is_some())),
+        }
+    }
+
     /// Returns the leader epoch, if the broker has led in it throughout the request.
     pub fn epoch(&self) -> Option<i32> {
         self.now.leads.filter(|_| self.then.leads == self.now.leads)
@@ -34,14 +50,11 @@ impl Served {
         Ok(())
     }
 
-    /// The starts that clients may have seen. The start of an archive goes with it, before the disk may have followed.
+    /// The starts that clients may have seen.
     pub fn starts(&self) -> RangeInclusive<i64> {
-        let Served { then, now, .. } = self;
-        let lowest = match then.archive_start {
-            Some(start) => start.min(now.lowest_start()),
-            None => then.lowest_start(),
-        };
-        lowest..=now.highest_start().max(self.archive_start_max.unwrap_or(0))
+        let untiered = (self.then.lowest_start(), self.now.highest_start());
+        let (lowest, highest) = self.tiered_starts.unwrap_or(untiered);
+        lowest..=highest
     }
 
     pub fn check_start(&self, start: i64) -> Verdict {
