@@ -1,4 +1,5 @@
-//! Holds what a shard has read from the remote store: indexes, pages, tables and chunks, within `remote.cache.bytes`.
+//! Holds what a shard has read from the remote store: indexes, pages, tables and chunks. They exceed
+//! `remote.cache.bytes` by one part at most, and by those of the leaders' jobs.
 //!
 //! A part that a reader has asked for stays until it has been used or has waited for its reader's retry, so every reader
 //! advances however full the cache is. The least recently used part goes first, and then what was only read ahead.
@@ -145,8 +146,8 @@ impl Cache {
                 *at <= now || (priority != Priority::ReadAhead && self.slots[part].is_read_ahead)
             };
             let Some((_, part)) = self.by_time.iter().find(may_go).cloned() else {
-                // Other readers would never leave room for so large a part, so one may exceed the capacity.
-                return cost > self.capacity / 2 && self.bytes <= self.capacity;
+                // Readers of smaller parts would take all room that gets free, so one part may exceed the capacity.
+                return priority != Priority::ReadAhead && self.bytes < self.capacity;
             };
             self.remove(&part);
         }
@@ -366,6 +367,15 @@ mod tests {
         assert!(bench.load(300, "c", Priority::Reader).is_pending());
         assert_eq!(bench.answer(400, CHUNK), "c");
         assert_eq!(bench.load(400, "a", Priority::Reader), Poll::Ready(Ok(())));
+    }
+
+    #[test]
+    fn the_first_reader_to_ask_gets_the_room_that_is_left() {
+        let mut bench = Bench(Cache::new(4 * SLOT_BYTES + 1_500), Store::default());
+        for key in ["a", "b", "c", "d"] {
+            assert!(bench.load(0, key, Priority::Reader).is_pending());
+        }
+        assert_eq!(bench.answer(100, CHUNK), "abc");
     }
 
     #[test]

@@ -31,14 +31,14 @@ pub enum Wanted {
     MaxTime(i64),
 }
 
-/// A reader's way into an archive. It keeps the object that it has reached, because the cache may not.
+/// A reader's way into an archive. It keeps the page or object that it has reached, because the cache may not.
 #[derive(Clone, Debug)]
 pub struct Cursor {
     offset: i64,
     wanted: Wanted,
     /// The timestamp that the wanted batch must reach, as far as the way so far shows.
     timestamp: i64,
-    object: Option<Entry>,
+    entry: Option<Entry>,
     table: Option<Arc<Table>>,
 }
 
@@ -105,7 +105,7 @@ impl Cursor {
                 Wanted::Next => i64::MIN,
                 Wanted::Time(at_least) | Wanted::MaxTime(at_least) => at_least,
             },
-            object: None,
+            entry: None,
             table: None,
         }
     }
@@ -204,30 +204,30 @@ impl Cursor {
         loader: &mut Loader,
         pointer: &Pointer,
     ) -> Progress<Result<Entry, i64>> {
-        if let Some(object) = &self.object {
-            return Poll::Ready(Ok(Ok(object.clone())));
+        // The next index replaces a page that holds the start, and deletes it.
+        self.entry
+            .take_if(|it| it.is_page && it.start <= pointer.start);
+        if self.entry.is_none() {
+            let part = pointer.index.as_ref().ok_or(Failure::Outdated)?;
+            let index = ready!(loader.index(part))?;
+            if index.start > pointer.start || index.end() < pointer.end {
+                return Poll::Ready(Err(lacks(&part.key, self.offset)));
+            }
+            self.enter(&index.entries, pointer.end);
         }
-        let part = pointer.index.as_ref().ok_or(Failure::Outdated)?;
-        let index = ready!(loader.index(part))?;
-        if index.start > pointer.start || index.end() < pointer.end {
-            return Poll::Ready(Err(lacks(&part.key, self.offset)));
+        let mut end = pointer.end;
+        if let Some(page) = self.entry.clone().filter(|it| it.is_page) {
+            self.enter(&ready!(objects_of(loader, &page))?, pointer.end);
+            end = page.end;
         }
-        let entries = &index.entries[..index.entries.partition_point(|it| it.start < pointer.end)];
-        let Some(entry) = self
-            .choose(spans_of(entries, pointer.end))
-            .map(|it| &entries[it])
-        else {
-            return Poll::Ready(Ok(Err(pointer.end)));
-        };
-        self.object = if entry.is_page {
-            let mut objects = ready!(objects_of(loader, entry))?;
-            objects.retain(|it| it.start < pointer.end);
-            self.choose(spans_of(&objects, pointer.end))
-                .map(|it| objects.swap_remove(it))
-        } else {
-            Some(entry.clone())
-        };
-        Poll::Ready(Ok(self.object.clone().ok_or(entry.end)))
+        Poll::Ready(Ok(self.entry.clone().ok_or(end)))
+    }
+
+    /// Moves to the first of these entries that may hold the wanted batch below `end`, or to none.
+    fn enter(&mut self, entries: &[Entry], end: i64) {
+        let entries = &entries[..entries.partition_point(|it| it.start < end)];
+        let chosen = self.choose(spans_of(entries, end));
+        self.entry = chosen.map(|it| entries[it].clone());
     }
 }
 
@@ -270,29 +270,87 @@ impl ReadAhead {
 
     /// Requests the rest of the run of chunks that holds `offset`, and the next runs.
     pub fn request(loader: &mut Loader, pointer: &Pointer, mut offset: i64) -> Progress<()> {
-        for _ in 0..RUNS_AHEAD {
-            let Some(object) = ready!(object_at(loader, pointer, offset))? else {
-                break;
-            };
+        let mut runs = 0;
+        let mut next = object_at(loader, pointer, offset);
+        while runs < RUNS_AHEAD
+            && let Some(object) = ready!(next)?
+        {
+            next = object_at(loader, pointer, object.end);
             // No Get of the next object can begin without its table.
-            if let Poll::Ready(Ok(Some(next))) = object_at(loader, pointer, object.end) {
+            if let Poll::Ready(Ok(Some(next))) = &next {
                 _ = loader.table(&next.part);
             }
             let table = ready!(loader.table(&object.part))?;
-            let first = table.chunks.partition_point(|it| it.end <= offset);
-            let run = table.chunks[first..]
-                .iter()
-                .take(CHUNKS_AHEAD - first % CHUNKS_AHEAD);
-            offset = run
-                .clone()
-                .next_back()
-                .map_or(object.end, |it| it.end.min(object.end));
-            let parts = Vec::from_iter(run.map(|it| it.part(&object.part.key)));
-            let Loader {
-                cache, store, now, ..
-            } = loader;
-            cache.request(store, *now, Kind::Chunk, &parts, Priority::ReadAhead);
+            while runs < RUNS_AHEAD && offset < object.end.min(pointer.end) {
+                let first = table.chunks.partition_point(|it| it.end <= offset);
+                let run = table.chunks[first..]
+                    .iter()
+                    .take(CHUNKS_AHEAD - first % CHUNKS_AHEAD);
+                offset = run
+                    .clone()
+                    .next_back()
+                    .map_or(object.end, |it| it.end.min(object.end));
+                let parts = Vec::from_iter(run.map(|it| it.part(&object.part.key)));
+                let Loader {
+                    cache, store, now, ..
+                } = loader;
+                cache.request(store, *now, Kind::Chunk, &parts, Priority::ReadAhead);
+                runs += 1;
+            }
         }
         Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::contract::RemoteDone;
+    use crate::format::archive::{Index, Page};
+    use crate::image::Part;
+    use crate::tier::cache::Cache;
+    use crate::tier::store::Store;
+    use crate::time::Instant;
+
+    #[test]
+    fn a_reader_that_waits_for_a_page_does_not_need_the_index_again() {
+        let object = |start: i64| Entry {
+            part: Part::of(format!("object {start}"), 0, &[0]),
+            start,
+            end: start + 10,
+            ..Entry::default()
+        };
+        let page = Page {
+            entries: vec![object(10), object(20)],
+        };
+        let paged = page.entry(Part::of("page".into(), 0, &page.encode()));
+        let index = Index {
+            entries: vec![object(0), paged],
+            ..Index::default()
+        };
+        let pointer = Pointer {
+            end: 30,
+            index: Some(Part::of("index".into(), 0, &index.encode())),
+            ..Pointer::default()
+        };
+        // Each new part evicts the last one.
+        let (mut cache, mut store) = (Cache::new(1), Store::default());
+        let mut cursor = Cursor::new(25, Wanted::Next);
+        let mut keys = Vec::new();
+        for bytes in [index.encode(), page.encode(), Bytes::new()] {
+            let mut loader = Loader {
+                cache: &mut cache,
+                store: &mut store,
+                now: Instant(0),
+                priority: Priority::Reader,
+            };
+            assert!(cursor.find(&mut loader, &pointer).is_pending());
+            for (op, request) in store.take_requests() {
+                store.completed(op, Ok(RemoteDone::Data(bytes.clone())));
+                cache.receive(&mut store, Instant(0), op);
+                keys.push(request.key().to_owned());
+            }
+        }
+        assert_eq!(keys, ["index", "page", "object 20"]);
     }
 }
