@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use seedlog_core::ids::PartitionId;
+use seedlog_core::ids::{NodeId, PartitionId};
 
 use super::metadata::Metadata;
 use crate::cluster::faults::damaged_files::overlap;
@@ -73,8 +73,8 @@ pub struct Drills {
     pub are_over: bool,
     /// The last arrival of a request that may replace or remove a static member, by group and instance id.
     pub claimed_us: BTreeMap<(String, String), u64>,
-    /// The times in which a shard has had no memory for heartbeats. The last may have no end yet.
-    congestions: Vec<Range<u64>>,
+    /// The times in which a shard of each node has had no memory for heartbeats. The last may have no end yet.
+    congestions: BTreeMap<NodeId, Vec<Range<u64>>>,
 }
 
 impl Members {
@@ -121,22 +121,24 @@ impl Members {
 }
 
 impl Drills {
-    pub fn note_congestion(&mut self, now_us: u64, is_congested: bool) {
-        match self.congestions.last_mut().filter(|it| it.end == u64::MAX) {
+    pub fn note_congestion(&mut self, node: NodeId, now_us: u64, is_congested: bool) {
+        let times = self.congestions.entry(node).or_default();
+        match times.last_mut().filter(|it| it.end == u64::MAX) {
             Some(open) if !is_congested => open.end = now_us,
-            None if is_congested => self.congestions.push(now_us..u64::MAX),
+            None if is_congested => times.push(now_us..u64::MAX),
             _ => {}
         }
     }
 
-    /// Returns how much of this time a coordinator does not count against a member's timeouts.
-    pub fn congested_us(&self, time: Range<u64>) -> u64 {
+    /// Returns how much of this time this coordinator does not count against a member's timeouts.
+    pub fn congested_us(&self, node: NodeId, time: Range<u64>) -> u64 {
         let within = |it: &Range<u64>| {
             it.end
                 .min(time.end)
                 .saturating_sub(it.start.max(time.start))
         };
-        self.congestions.iter().map(within).sum()
+        let times = self.congestions.get(&node).into_iter().flatten();
+        times.map(within).sum()
     }
 
     /// Takes the fault that is due, and returns it with the group whose coordinator it targets.

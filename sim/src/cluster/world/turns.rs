@@ -107,21 +107,22 @@ impl World {
         }
     }
 
-    fn note_congestion(&mut self) {
-        let mut pools = self
-            .nodes
-            .iter()
-            .flat_map(|it| &it.shards)
-            .map(|it| it.pools());
-        let is_congested = self.plan.small_pools > 0 && pools.any(|it| !it.requests.has_space());
-        self.history
-            .drills
-            .note_congestion(self.now_us, is_congested);
+    /// Records whether a node's request pools are full, once the groups must become stable.
+    fn note_congestion(&mut self, index: usize) {
+        if self.plan.small_pools > 0 && self.history.sound_us.is_some() {
+            let node = &self.nodes[index];
+            let is_congested = node
+                .shards
+                .iter()
+                .any(|it| !it.pools().requests.has_space());
+            let drills = &mut self.history.drills;
+            drills.note_congestion(node.id, self.now_us, is_congested);
+        }
     }
 
     /// Reads what a shard has newly committed, and passes it to the checkers.
     fn look_at_logs(&mut self, place: ShardAddress) -> Verdict {
-        self.note_congestion();
+        self.note_congestion(place.node);
         let shard = &self.nodes[place.node].shards[place.shard];
         let newest = self.monitor.newest().offset();
         let replaced = self.monitor.unadmitted;

@@ -165,9 +165,16 @@ impl GroupOperator {
         for (name, members) in &drills.groups {
             if let Some(why) = members.unstable(&history.metadata, since_us) {
                 let due_us = since_us + within_us;
-                let was_held = || now_us < due_us + drills.congested_us(since_us..now_us);
+                let home = history
+                    .metadata
+                    .partitions
+                    .get(&cx.offsets_partition_of(name));
+                let held_us = home.map_or(0, |it| drills.congested_us(it.leader, since_us..now_us));
                 require!(
-                    now_us < due_us || cx.findings.excuses(Excuse::PoolFull, was_held()),
+                    now_us < due_us
+                        || cx
+                            .findings
+                            .excuses(Excuse::PoolFull, now_us < due_us + held_us),
                     "G6",
                     "{name}: {why}"
                 );
