@@ -90,7 +90,7 @@ fn the_modules_of_core_import_downwards() {
 /// The files that may use the start of a log on the disk, and how often. Clients see `Replica::start`, which is lower in a
 /// tiered topic.
 const LOCAL_STARTS: [(&str, usize); 3] = [
-    // It tells which leader epochs the log still knows.
+    // The local start tells a queue which leader epochs the log still knows.
     ("core/src/share/hosted.rs", 1),
     ("core/src/requests/fetch/cold_reads.rs", 3),
     ("core/src/requests/query/admin.rs", 3),

@@ -160,6 +160,10 @@ impl World {
         fork.now_us = self.now_us;
         fork.findings = self.findings.clone();
         fork.history = self.history.after_recovery(self.now_us);
+        // A disk may hold a deletion up to the high watermark that no client has heard of.
+        for (id, log) in &mut fork.history.logs {
+            log.requested_start = log.requested_start.max(self.requested_start(*id));
+        }
         fork.clients = Client::after_recovery();
         fork.store = self.store.healed();
         fork.tiers = self.tiers.after_recovery(None);

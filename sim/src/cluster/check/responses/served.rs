@@ -22,15 +22,16 @@ impl Served {
     /// `since` has the replica's later offsets, in order.
     pub fn new(id: PartitionId, then: ReplicaOffsets, since: &[(u64, ReplicaOffsets)]) -> Served {
         let all = || since.iter().map(|it| &it.1).chain([&then]);
-        let lowest = all().map(ReplicaOffsets::lowest_start).min();
-        let highest = all().map(ReplicaOffsets::highest_start).max();
+        let starts = || {
+            let lowest = all().map(ReplicaOffsets::lowest_start).min();
+            lowest.zip(all().map(ReplicaOffsets::highest_start).max())
+        };
+        let is_tiered = all().any(|it| it.archive_start.is_some());
         Served {
             id,
             then,
             now: since.last().map_or(then, |it| it.1),
-            tiered_starts: lowest
-                .zip(highest)
-                .filter(|_| all().any(|it| it.archive_start.is_some())),
+            tiered_starts: is_tiered.then(starts).flatten(),
         }
     }
 

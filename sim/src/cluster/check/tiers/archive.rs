@@ -33,9 +33,16 @@ pub fn indexed_end(objects: &Objects, pointer: &Pointer) -> i64 {
     if !pointer.is_empty() {
         return pointer.end;
     }
-    let bytes = pointer.index.as_ref().and_then(|it| read(objects, it).ok());
-    let index = bytes.and_then(|it| Index::decode(&it).ok());
+    // An empty archive does without its index, so the store may have lost it. A fork then inherits nothing.
+    let index = pointer
+        .index
+        .as_ref()
+        .and_then(|it| read_index(objects, it).ok());
     index.map_or(0, |it| it.end().min(pointer.end))
+}
+
+fn read_index(objects: &Objects, part: &Part) -> Result<Index, Violation> {
+    Index::decode(&read(objects, part)?).map_err(|it| damaged(&part.key, it.0))
 }
 
 /// What an index leads to.
@@ -70,8 +77,7 @@ impl Listed {
     }
 
     pub fn of_part(objects: &Objects, part: &Part) -> Result<Listed, Violation> {
-        let index = Index::decode(&read(objects, part)?).map_err(|it| damaged(&part.key, it.0))?;
-        Listed::of(objects, &part.key, &index)
+        Listed::of(objects, &part.key, &read_index(objects, part)?)
     }
 }
 

@@ -154,7 +154,9 @@ impl World {
             let owed = remembered(leader.log());
             let too_old = owed.iter().rev().nth(PRODUCER_BATCHES);
             crowded.extend(too_old.map(|it| (id, it.0 + 1)));
-            let from = from.max(archived.producers_from);
+            // A former leader may have deleted more than the pointer says, before tiering began.
+            let deleted = self.monitor.commits.get(&id).map_or(0, |it| it.start);
+            let from = from.max(archived.producers_from).max(deleted);
             let is_level = |it: &&Replica| {
                 (it.log().end(), it.high_watermark()) == (leader.log().end(), leader.log().end())
             };
