@@ -129,6 +129,8 @@ stage registry all_but_pages "the schema registry with real clients, beside Java
   'broker; held 13 "clients, comparisons and runs" 1500 .ci/registry/run'
 stage tiering all_but_pages "tiered storage with real clients, Kafka's tools and three servers, under faults and power cuts" \
   'broker; held 8 stories 1200 .ci/tiering/run'
+stage mirror everything "seedlog mirror from Kafka under faults, applications that move, and a standby" \
+  'broker; held 8 stories 1200 .ci/mirror/run'
 stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 36 steps 900 .ci/console/run'
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
   'broker; held 80 "mistakes, runs and recipes" 2700 .ci/chaos/run'
@@ -141,5 +143,5 @@ stage fuzz all_but_pages "every decoder, and the planted bugs" fuzz
 fuzz() {
   logged fuzz timeout 5400 .ci/fuzz/run --fixed 100000 -j 2
   [ "$(grep -c ': found after' "$scratch/fuzz")" = 2 ] || { echo "   a planted bug was not found"; exit 1; }
-  counted 16 "$(grep -c '| held$' "$scratch/fuzz")" "runs of decoders"
+  counted 17 "$(grep -c '| held$' "$scratch/fuzz")" "runs of decoders"
 }

@@ -52,6 +52,8 @@ def create_topics(brokers: Cluster) -> None:
     brokers.seedlog("topic", "create", "ledger", "--partitions=1", "--replication-factor=3",
                     "--config", "min.insync.replicas=3")
     brokers.seedlog("topic", "create", "scratch", "--partitions=3", "--replication-factor=1")
+    brokers.seedlog("topic", "create", "standby", "--partitions=1", "--replication-factor=3",
+                    "--config", f"seedlog.mirror.source={MARKUP}/AQEBAQEBAQEBAQEBAQEBAQ")
     producer = Producer(client(brokers.addresses))
     for nth in range(ARCHIVED):
         producer.produce("archive", f"entry {nth}.", partition=nth % 2, timestamp=1_700_000_000_000 + nth * 1000)

@@ -1,4 +1,4 @@
-"""The migration guide: MirrorMaker 2 copies a topic and its groups from Kafka while a Seedlog broker dies."""
+"""The way back: MirrorMaker 2 copies a topic and its groups to Kafka while a Seedlog broker dies."""
 
 from confluent_kafka import Consumer, Message, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic  # type: ignore[attr-defined]
@@ -9,15 +9,18 @@ from story import PARTITIONS, Offsets, Reader, Story, by_partition
 
 TOPIC = "orders"
 CONFIGS = {"cleanup.policy": "compact,delete", "retention.ms": "2592000000", "max.message.bytes": "2000000"}
-# Kafka has deleted so many records of each partition, so an offset that is not translated skips as many on Seedlog.
+# Seedlog has deleted so many records of each partition, so an offset that is not translated skips as many on Kafka.
 DELETED = 50
 # The group `audit` is so many records behind in each partition. The group `billing` has read everything.
 LAG = 100
 TIMERS: dict[str, object] = {
     "emit.checkpoints.interval.seconds": 1,
     "sync.group.offsets.interval.seconds": 1,
-    "seedlog.offset.flush.interval.ms": 1000,
+    "kafka.offset.flush.interval.ms": 1000,
     "plugin.discovery": "service_load",
+    # This Kafka has one broker.
+    **{f"{it}replication.factor": 1 for it in ("", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic.",
+                                              "config.storage.", "offset.storage.", "status.storage.")},
 }
 
 
@@ -41,22 +44,22 @@ def write_order(writer: Writer) -> None:
     writer.send(key=f"order {number}", value=f"{number} items", partition=partition, headers=headers)
 
 
-def prepare_source(kafka: str) -> Writer:
+def prepare_source(source: str) -> Writer:
     """Creates the topic, with deleted records, an aborted transaction and some orders."""
-    admin = AdminClient(client(kafka))
-    admin.create_topics([NewTopic(TOPIC, len(PARTITIONS), 1, config=CONFIGS)])[TOPIC].result(60)
-    writer = Writer(kafka, TOPIC)
+    admin = AdminClient(client(source))
+    admin.create_topics([NewTopic(TOPIC, len(PARTITIONS), 3, config=CONFIGS)])[TOPIC].result(60)
+    writer = Writer(source, TOPIC)
     for _ in range(2 * DELETED * len(PARTITIONS)):
         write_order(writer)
     writer.flush()
     for deletion in admin.delete_records([TopicPartition(TOPIC, it, DELETED) for it in PARTITIONS]).values():
         deletion.result(60)
-    open_transaction(kafka, "aborted", TOPIC, PARTITIONS, 60_000).abort_transaction(60)
+    open_transaction(source, "aborted", TOPIC, PARTITIONS, 60_000).abort_transaction(60)
     return writer
 
 
-def commit(kafka: str, group: str, offsets: list[int]) -> None:
-    consumer = Consumer(client(kafka, group_id=group))
+def commit(source: str, group: str, offsets: list[int]) -> None:
+    consumer = Consumer(client(source, group_id=group))
     consumer.commit(offsets=[TopicPartition(TOPIC, *it) for it in enumerate(offsets)], asynchronous=False)
     consumer.close()
 
@@ -65,7 +68,7 @@ def contents(records: list[Message]) -> list[object]:
     return [(it.key(), it.value(), it.headers(), it.timestamp()) for it in records]
 
 
-def check_copy(story: Story, original: list[list[Message]], copy: Reader) -> None:
+def check_copy(story: Story, kafka: str, original: list[list[Message]], copy: Reader) -> None:
     def is_complete() -> bool:
         pairs = list(zip(original, by_partition(copy.records()), strict=True))
         for wanted, found in pairs:
@@ -75,15 +78,15 @@ def check_copy(story: Story, original: list[list[Message]], copy: Reader) -> Non
         return all(len(wanted) == len(found) for wanted, found in pairs)
 
     story.wait("the whole copy", is_complete)
-    admin, resource = AdminClient(client(story.living().addr)), ConfigResource("topic", TOPIC)
+    admin, resource = AdminClient(client(kafka)), ConfigResource("topic", TOPIC)
     configs = admin.describe_configs([resource])[resource].result(60)
     copied = {name: configs[name].value for name in CONFIGS}
     assert copied == CONFIGS, f"the copy has the configs {copied}"
 
 
-def resume(story: Story, group: str, last_keys: set[bytes | None]) -> list[bytes | None]:
-    """The keys that a member of the group reads on Seedlog, up to the given ones."""
-    consumer = Consumer(client(story.address, group_id=group, auto_offset_reset="error"))
+def resume(story: Story, kafka: str, group: str, last_keys: set[bytes | None]) -> list[bytes | None]:
+    """The keys that a member of the group reads on Kafka, up to the given ones."""
+    consumer = Consumer(client(kafka, group_id=group, auto_offset_reset="error"))
     consumer.subscribe([TOPIC])
     keys: list[bytes | None] = []
 
@@ -99,49 +102,53 @@ def resume(story: Story, group: str, last_keys: set[bytes | None]) -> list[bytes
 
 
 def switch(story: Story, kafka: str, original: list[list[Message]]) -> int:
-    """Moves both groups and the producer to Seedlog. Returns how many records the lagging group reads again."""
-    commit(kafka, "audit", [it[-LAG].offset() or 0 for it in original])
-    commit(kafka, "billing", [(it[-1].offset() or 0) + 1 for it in original])
-    audit, billing = Offsets(story.address, "audit"), Offsets(story.address, "billing")
-    story.wait("no lag of billing on Seedlog", lambda: billing.has_no_lag(TOPIC))
+    """Moves both groups and the producer to Kafka. Returns how many records the lagging group reads again."""
+    commit(story.living().addr, "audit", [it[-LAG].offset() or 0 for it in original])
+    commit(story.living().addr, "billing", [(it[-1].offset() or 0) + 1 for it in original])
+    audit, billing = Offsets(kafka, "audit"), Offsets(kafka, "billing")
+    story.wait("no lag of billing on Kafka", lambda: billing.has_no_lag(TOPIC))
     # An offset of 1 or less may still be the translation of the group's first commit.
-    story.wait("the offsets of audit on Seedlog", lambda: min(audit.committed(TOPIC) or [0]) > 1)
+    story.wait("the offsets of audit on Kafka", lambda: min(audit.committed(TOPIC) or [0]) > 1)
     story.kill("mirror")
 
-    writer = Writer(story.address, TOPIC)
+    writer = Writer(kafka, TOPIC)
     for partition in PARTITIONS:
         writer.send(key=f"new order {partition}", value="1 item", partition=partition)
     writer.flush()
     new = {it.key() for it in writer.acknowledged}
-    read = resume(story, "billing", new)
+    read = resume(story, kafka, "billing", new)
     assert len(read) == len(new), f"billing reads {len(read) - len(new)} records again"
-    read, unread = resume(story, "audit", new), new | {it.key() for records in original for it in records[-LAG:]}
+    read, unread = resume(story, kafka, "audit", new), new | {it.key() for records in original for it in records[-LAG:]}
     assert unread <= set(read), f"audit skips {len(unread - set(read))} records"
     return len(read) - len(unread)
 
 
+def topics_of(address: str) -> list[str]:
+    return [it for it in AdminClient(client(address)).list_topics(timeout=60).topics if not it.startswith("__")]
+
+
 def run(story: Story) -> str:
     kafka = start_kafka(story)
-    writer = prepare_source(kafka)
-    # The groups exist before MirrorMaker does, as they would in a real migration.
+    writer = prepare_source(story.address)
+    # The groups exist before MirrorMaker does, as they would in a real move.
     for group in ("audit", "billing"):
-        commit(kafka, group, [DELETED for _ in PARTITIONS])
+        commit(story.address, group, [DELETED for _ in PARTITIONS])
     config = story.write_config("mirror.properties", {"kafka-1:9092": kafka}, TIMERS)
     story.start_java("mirror", "kafka", "org.apache.kafka.connect.mirror.MirrorMaker", config)
-    story.wait("the topic on Seedlog", lambda: story.living().partitions(TOPIC))
-    copy = Reader(story.address, TOPIC)
+    story.wait("the topic on Kafka", lambda: TOPIC in topics_of(kafka))
+    copy = Reader(kafka, TOPIC)
     with repeating(lambda: write_order(writer), 200):
         copy.await_more(story, 1000, "at first")
-        story.kill_coordinator("kafka-mm2", TOPIC)
+        story.kill_coordinator("billing", TOPIC)
         copy.await_more(story, 1000, "after the broker's death")
     writer.flush()
 
     # Like any consumer of librdkafka, this one leaves out aborted records.
-    source, count = Reader(kafka, TOPIC), writer.sent - DELETED * len(PARTITIONS)
-    story.wait("the records on Kafka", lambda: len(source.records()) == count)
+    source, count = Reader(story.address, TOPIC), writer.sent - DELETED * len(PARTITIONS)
+    story.wait("the records on Seedlog", lambda: len(source.records()) == count)
     original = by_partition(source.records())
-    check_copy(story, original, copy)
+    check_copy(story, kafka, original, copy)
     repeats = switch(story, kafka, original)
-    topics = [it for it in AdminClient(client(kafka)).list_topics(timeout=60).topics if not it.startswith("__")]
-    assert topics == [TOPIC], f"MirrorMaker has written to Kafka, which has the topics {topics}"
+    topics = topics_of(story.living().addr)
+    assert topics == [TOPIC], f"MirrorMaker has written to Seedlog, which has the topics {topics}"
     return f"{count} records copied once, 2 groups skip none, the one {LAG * len(PARTITIONS)} behind repeats {repeats}"

@@ -28,7 +28,7 @@ ENVIRONMENT = {"PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8", "AWS_EC2_METADAT
 class Story:
     def __init__(self, binary: str, folder: Path) -> None:
         self.folder = folder
-        # As the migration guide asks. It also shows that each tool creates its own topics.
+        # This shows that each tool creates its own topics.
         self.cluster = Cluster(binary, folder, ["--config=auto.create.topics.enable=false"])
         self.brokers, self.address = self.cluster.brokers, self.cluster.addresses
         self.tools: dict[str, Process] = {}

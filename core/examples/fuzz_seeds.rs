@@ -227,6 +227,19 @@ fn journals(folder: &Path) {
     }
 }
 
+/// The new end, a time, and three batches with these records and without a producer.
+fn mirror_append(attributes: u8, records: &[u8]) -> Vec<u8> {
+    let mut input = vec![20, 70];
+    for base_offset in [0, 2, 9] {
+        let mut batch = [&batch()[..HEADER_LEN], records].concat();
+        (batch[7], batch[22]) = (base_offset, attributes);
+        batch[43..57].fill(0xff);
+        input.push(batch.len() as u8);
+        input.extend(batch);
+    }
+    input
+}
+
 fn main() {
     let folder = &PathBuf::from(std::env::args().nth(1).expect("a folder"));
     journals(folder);
@@ -253,5 +266,11 @@ fn main() {
     for (name, attributes, bytes) in compressed(&batch()[HEADER_LEN..]) {
         let input: [&[u8]; 2] = [&[attributes, 2, 0, 0, 0], &bytes];
         write(folder, "decompression", name, &input);
+        write(
+            folder,
+            "mirror",
+            name,
+            &[&mirror_append(attributes, &bytes)],
+        );
     }
 }

@@ -15,6 +15,8 @@ pub mod decoders;
 mod handshake;
 mod legacy;
 mod login;
+#[doc(hidden)]
+pub mod mirror;
 pub mod peer;
 pub mod proxy;
 pub mod records;

@@ -5,6 +5,7 @@ use crate::api::AclOperation::{
     self, ClusterAction, Delete, Describe, IdempotentWrite, Read, Write,
 };
 use crate::api::*;
+use crate::batch::is_mirror_append;
 use crate::error_code::ErrorCode;
 
 /// Builds a topic's part of the response, with `error` for each partition.
@@ -58,7 +59,18 @@ impl Guarded for ProduceRequest {
         if rights.authorizer().is_open() {
             return Verdict::Run(Vec::new());
         }
-        refuse_topics(&mut self.topics, self.by_id, Write, rights, failed)
+        // A mirror's append skips the topic's validation, and its records seem to come from the source.
+        let mut refused = remove(&mut self.topics, |topic| {
+            let mut records = topic.partitions.iter().flat_map(|it| &it.records);
+            records.find(|it| is_mirror_append(it))?;
+            let error = rights.require_on_cluster(ClusterAction).err()?;
+            Some(refusal(topic, error, failed))
+        });
+        let verdict = refuse_topics(&mut self.topics, self.by_id, Write, rights, failed);
+        verdict.map(|mut kept| {
+            kept.append(&mut refused);
+            kept
+        })
     }
 
     fn filter(response: &mut ProduceResponse, kept: Self::Kept, _: &Rights) {

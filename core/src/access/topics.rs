@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use super::dead_letters::check_dead_letter_topic;
 use super::rights::{Guarded, REFUSED, Rights, Verdict, remove};
-use crate::api::AclOperation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs};
+use crate::api::AclOperation::{
+    self, Alter, AlterConfigs, ClusterAction, Delete, Describe, DescribeConfigs,
+};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::image::{
-    AUTHORIZER_MODE, RESTORE_FROM, SCHEMAS_TOPIC, SUPER_USERS, fold_name, is_reserved,
+    AUTHORIZER_MODE, MIRROR_SOURCE, RESTORE_FROM, SCHEMAS_TOPIC, SUPER_USERS, fold_name,
+    is_reserved,
 };
 use crate::metadata::{COLLIDES, decide_name};
 use crate::principal::Principal;
@@ -141,6 +144,11 @@ impl Guarded for CreateTopicsRequest {
             {
                 return Some(it.refused(error, REFUSED));
             }
+            if it.configs.iter().any(|it| it.name == MIRROR_SOURCE)
+                && let Err(error) = rights.require_on_cluster(ClusterAction)
+            {
+                return Some(it.refused(error, REFUSED));
+            }
             Some(it.refused(rights.require_creation(&it.name).err()?, REFUSED))
         })
     }
@@ -261,6 +269,13 @@ fn config_error(
 fn unaltered(rights: &mut Rights, changes: &ConfigChanges) -> Option<ResourceAltered> {
     let (resource_type, name) = (changes.resource_type, &changes.resource_name);
     let refused = config_error(rights, AlterConfigs, resource_type, name);
+    // Copied ACLs may let an application change its topic's configs. That must not end the mirror.
+    let promotes = changes.configs.iter().any(|it| it.name == MIRROR_SOURCE);
+    let refused = refused.or_else(|| {
+        promotes
+            .then(|| rights.require_on_cluster(ClusterAction))?
+            .err()
+    });
     let refused = refused.map(|error| (error, REFUSED.into()));
     let (error, why) = refused.or_else(|| check_dead_letter_topic(rights, changes).err())?;
     Some(ResourceAltered {

@@ -8,6 +8,7 @@ mod attributes;
 mod build;
 mod crc;
 mod marker;
+mod mirror;
 mod records;
 
 #[doc(hidden)]
@@ -18,6 +19,9 @@ pub(crate) use build::build_empty;
 pub use build::{BatchSpec, build_batch, build_nullable};
 pub(crate) use marker::{ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN};
 pub use marker::{AbortedRange, Marker, into_transactional};
+#[doc(hidden)]
+pub use mirror::MirrorAppend;
+pub(crate) use mirror::is_mirror_append;
 pub use records::{
     Checked, Compression, Headers, NAMED_MAX, RawRecord, RecordRules, Tally, check_records,
     get_varint, narrow, put_varint, take_record,

@@ -56,6 +56,12 @@ pub struct Headers<'a> {
 }
 
 impl<'a> Headers<'a> {
+    /// Whether all headers are read, and the record ends with the last.
+    #[doc(hidden)]
+    pub fn is_exhausted(&self) -> bool {
+        self.left == 0 && self.rest.is_empty()
+    }
+
     fn next_header(&mut self) -> Result<(&'a [u8], Option<&'a [u8]>), Malformed> {
         let name = field(&mut self.rest)?.ok_or(Malformed("a header has no name"))?;
         Ok((name, field(&mut self.rest)?))

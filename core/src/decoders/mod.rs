@@ -15,6 +15,8 @@ mod script;
 
 #[cfg(feature = "work")]
 mod compression;
+#[cfg(feature = "work")]
+mod mirror;
 
 pub use archive::archive;
 #[cfg(feature = "work")]
@@ -90,5 +92,12 @@ pub const TARGETS: &[Target] = &[
         run: archive,
         memory: 16 << 10,
         memory_per_byte: 128,
+    },
+    #[cfg(feature = "work")]
+    Target {
+        name: "mirror",
+        run: mirror::mirror,
+        memory: 24 << 20,
+        memory_per_byte: 2 << 10,
     },
 ];

@@ -14,6 +14,20 @@ use super::view::{GroupView, SubscribedTopics};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
+use crate::image::{MIRROR_MEMBER_ID, Topic};
+
+/// Refuses a mirror's commit for a promoted topic, whose own consumers may have committed by now.
+fn fence_mirror(
+    step: &Step,
+    request: &OffsetCommitRequest,
+    topic: &Topic,
+) -> Result<(), ErrorCode> {
+    let is_late = request.member_id == MIRROR_MEMBER_ID && !topic.is_mirror();
+    if is_late && !planted!(step, PromotedTopicTakesMirrorCommits) {
+        return Err(ErrorCode::PolicyViolation);
+    }
+    Ok(())
+}
 
 /// Whether the topic of this name still has the id that the offset was committed for.
 fn has_same_topic(step: &Step, name: &str, value: &OffsetValue) -> bool {
@@ -143,6 +157,7 @@ impl<'a> GroupView<'a> {
                     return Err(ErrorCode::UnknownTopicOrPartition);
                 }
                 allowed?;
+                fence_mirror(step, request, topic)?;
                 let metadata = part.metadata.clone().unwrap_or_default();
                 // Kafka counts the characters of a Java string.
                 if metadata.encode_utf16().count() as u64 > step.settings().metadata_max_bytes {

@@ -11,6 +11,7 @@ pub(crate) mod data_loss;
 pub(crate) mod dead_letters;
 pub(crate) mod group_config;
 mod internal_topics;
+pub(crate) mod mirror;
 pub(crate) mod numeric_configs;
 mod pointer;
 pub(crate) mod quotas;
@@ -31,6 +32,8 @@ pub use dead_letters::DeadLetterConfig;
 pub use group_config::GroupConfig;
 pub use internal_topics::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, fold_name};
 pub(crate) use internal_topics::{is_internal, is_reserved};
+#[doc(hidden)]
+pub use mirror::{MIRROR_MEMBER_ID, MIRROR_SINCE, MIRROR_SOURCE, MirrorSource};
 pub use numeric_configs::is_cluster_config;
 pub use pointer::{Fork, Part, Pointer};
 pub use quotas::{QuotaBucket, QuotaKind};

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use super::config_keys::{IGNORED_SINCE, sets_ignored};
+use super::mirror::{MIRROR_SINCE, MIRROR_SOURCE};
 use super::security_records::{
     AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SECURITY_SINCE,
     SaltKeyRecord,
@@ -18,7 +19,7 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build supports. docs/upgrades.md describes each level.
-pub const LEVEL: i16 = 8;
+pub const LEVEL: i16 = 9;
 /// The level from which the metadata may hold the backoff of share groups, and all configs of KIP-1191.
 pub(crate) const BACKOFF_SINCE: i16 = 8;
 /// The level from which a topic may be tiered.
@@ -358,10 +359,17 @@ records! {
     Transactions(TransactionsRecord) = 19, version(1);
 }
 
+impl TopicRecord {
+    pub(crate) fn is_mirror(&self) -> bool {
+        value_of(&self.configs, MIRROR_SOURCE).is_some()
+    }
+}
+
 impl Record {
     /// Returns the lowest feature level whose builds can read this record.
     pub fn level(&self) -> i16 {
         let configs = match self {
+            Record::Topic(it) if it.is_mirror() => return MIRROR_SINCE,
             Record::Topic(it) => &it.configs[..],
             Record::Configs(it) if it.is_of_archives() => return TIERING_SINCE,
             Record::Configs(it) => &it.configs,

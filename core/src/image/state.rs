@@ -28,6 +28,7 @@ const PARTITIONS_READ_MAX: u64 = 1_000_000;
 pub struct Topic {
     record: TopicRecord,
     effective: TopicConfig,
+    is_mirror: bool,
     /// The partitions from 0 on, without a gap. Adjacent ranges have different states.
     ranges: Vec<PartitionsRecord>,
 }
@@ -80,6 +81,12 @@ impl Topic {
     /// Returns all configs, with the defaults filled in.
     pub fn effective(&self) -> &TopicConfig {
         &self.effective
+    }
+
+    /// Whether only a mirror may write to the topic.
+    #[doc(hidden)]
+    pub fn is_mirror(&self) -> bool {
+        self.is_mirror
     }
 
     /// Returns the number of partitions.
@@ -335,7 +342,27 @@ impl Image {
 
     /// Whether `__consumer_offsets` may hold the records of share groups, which older builds cannot load.
     pub(crate) fn has_share_groups(&self) -> bool {
-        value_of(self.broker_configs(USED_FEATURES), SHARE_FEATURE).is_some()
+        self.has_used(SHARE_FEATURE)
+    }
+
+    /// See [`USED_FEATURES`].
+    pub(crate) fn has_used(&self, feature: &str) -> bool {
+        value_of(self.broker_configs(USED_FEATURES), feature).is_some()
+    }
+
+    /// Returns the record that adds a feature to [`USED_FEATURES`].
+    pub(crate) fn using(&self, feature: &str) -> Record {
+        let mut used = self.broker_configs(USED_FEATURES).to_vec();
+        used.push(ConfigEntry {
+            key: feature.into(),
+            value: "1".into(),
+        });
+        Record::Configs(ConfigsRecord::of_broker(USED_FEATURES, used))
+    }
+
+    /// Whether the partition belongs to a mirror topic.
+    pub(crate) fn is_mirror(&self, id: PartitionId) -> bool {
+        self.topic_of(id).is_some_and(Topic::is_mirror)
     }
 
     /// Whether coordinators keep their state in the topic of this name, or will once it exists.
@@ -497,6 +524,7 @@ impl Image {
         let topic = Topic {
             record: record.clone(),
             effective: TopicConfig::of(record, &self.cluster_configs),
+            is_mirror: record.is_mirror(),
             ranges: ranges.unwrap_or_default(),
         };
         self.names.insert(record.name.clone(), record.id);

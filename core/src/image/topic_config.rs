@@ -2,6 +2,7 @@
 
 use super::config_keys::Key;
 use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use super::mirror::{MIRROR_SOURCE, MirrorSource};
 use super::quote::Quote;
 use super::record::{ConfigEntry, TopicRecord};
 use crate::batch::Compression;
@@ -197,19 +198,7 @@ impl TopicConfig {
                 self.dirty_millionths =
                     share.ok_or_else(|| one_of(name, "a number from 0 to 1", value))?
             }
-            "compression.type" => {
-                self.compression.codec = match CODECS.iter().position(|it| *it == value.trim()) {
-                    None if value.trim().eq_ignore_ascii_case("producer") => None,
-                    None => {
-                        return Err(one_of(
-                            name,
-                            "producer, uncompressed, gzip, snappy, lz4 or zstd",
-                            value,
-                        ));
-                    }
-                    Some(codec) => Some(codec as i16),
-                }
-            }
+            "compression.type" => self.compression.codec = codec(name, value)?,
             "compression.gzip.level" => {
                 self.compression.gzip_level = number(name, value, -1, 9)? as i8
             }
@@ -227,6 +216,7 @@ impl TopicConfig {
             | "remote.log.copy.disable"
             | "remote.log.delete.on.disable" => boolean(name, value)?,
             super::dead_letters::TOPIC_ENABLED => boolean(name, value)?,
+            MIRROR_SOURCE => drop(MirrorSource::parse(value)?),
             "index.interval.bytes" => drop(int(0)?),
             "segment.index.bytes" => drop(int(4)?),
             _ if super::throttles::is_list(name, value) => {}
@@ -251,6 +241,16 @@ fn only_default(name: &str, value: &str) -> Result<(), String> {
             "{name} can only be '{default}' on this broker, not '{}'",
             Quote(value)
         ))
+    }
+}
+
+/// Parses `compression.type`. `producer` is `None`.
+fn codec(name: &str, value: &str) -> Result<Option<i16>, String> {
+    let all = "producer, uncompressed, gzip, snappy, lz4 or zstd";
+    match CODECS.iter().position(|it| *it == value.trim()) {
+        None if value.trim().eq_ignore_ascii_case("producer") => Ok(None),
+        None => Err(one_of(name, all, value)),
+        Some(codec) => Ok(Some(codec as i16)),
     }
 }
 

@@ -228,7 +228,7 @@ impl Log {
     }
 
     /// Appends a batch whose offset and epoch are set, and returns its frame.
-    fn append_placed(
+    pub(super) fn append_placed(
         &mut self,
         header: &BatchHeader,
         front: Bytes,

@@ -6,7 +6,7 @@
 //! no I/O: it takes the leader epoch and the high watermark as arguments, returns disk requests, and is given their
 //! results.
 //!
-//! - `validate.rs`, `append.rs`, `producer/`, `epochs.rs`: what enters the log, after Kafka's `LogValidator`
+//! - `validate.rs`, `append.rs`, `mirror.rs`, `producer/`, `epochs.rs`: what enters the log, after Kafka's `LogValidator`
 //! - `transactions/`: open transactions, the last stable offset, and aborted ranges
 //! - `read.rs`, `max_timestamp.rs`, `empty_batches.rs`: reads by offset and by time
 //! - `truncate.rs`, `retention.rs`, `compaction/`: what leaves it at the end, at the start, and by key
@@ -20,6 +20,7 @@ mod compaction;
 mod empty_batches;
 mod epochs;
 mod max_timestamp;
+mod mirror;
 mod persist;
 pub(crate) mod planted;
 mod producer;
@@ -36,6 +37,7 @@ mod validate;
 pub use crate::legacy::log::*;
 pub use append::Appended;
 pub use compaction::CompactionDue;
+pub(crate) use mirror::{MirroredBatch, mirrored_batches};
 pub use persist::Position;
 pub(crate) use producer::comes_before;
 pub use producer::{OpenTransaction, PRODUCER_WINDOW, Producer, Producers, Refused, SequenceCheck};

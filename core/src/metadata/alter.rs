@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::archives;
 use super::config_checks::{
     Set, check_cluster, check_dead_letter_name, check_level, check_topic, entries,
 };
@@ -15,6 +14,7 @@ use super::defaults::{MIN_ISR, with_fallbacks};
 use super::removal::check_decommission;
 use super::security::authorizer;
 use super::space::{Budget, Refusal, doubled, invalid_config, invalid_request, split};
+use super::{archives, mirrors};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
@@ -132,7 +132,10 @@ fn alter_one(
     let after = changed(image, if replaces { &[] } else { before }, &asked.configs)?;
     let mut set = Set::from_iter(after.iter().map(|(key, value)| (&key[..], &value[..])));
     match asked.resource_type {
-        RESOURCE_TOPIC => check_topic(image, config, name, &mut set)?,
+        RESOURCE_TOPIC => {
+            mirrors::check_change(before, &mut set, replaces)?;
+            check_topic(image, config, name, &mut set)?
+        }
         RESOURCE_BROKER if !name.is_empty() => {
             check_broker(image, config, NodeId(name.parse().unwrap_or(-1)), &set)?
         }

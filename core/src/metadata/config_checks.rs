@@ -13,7 +13,7 @@ use crate::image::record::{BACKOFF_SINCE, ConfigEntry, value_of};
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
 use crate::image::topic_config::TopicConfig;
-use crate::image::{ShareConfig, dead_letters};
+use crate::image::{MIRROR_SINCE, MIRROR_SOURCE, ShareConfig, dead_letters};
 
 /// The configs that are set on a resource, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
@@ -95,6 +95,7 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
             None if balancing::is_balancing(name) => {
                 (BALANCING_SINCE, balancing::check(name, value))
             }
+            None if *name == MIRROR_SOURCE => (MIRROR_SINCE, Ok(())),
             None if sets_ignored(name, value) => (IGNORED_SINCE, Ok(())),
             None => continue,
         };

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::alter::alter;
-use super::archives;
 use super::config_checks::{Set, check_level, check_topic, entries};
 use super::describe::of_topic;
 use super::placement::{check_placeable, has_leader, is_assignment, place};
@@ -11,6 +10,7 @@ use super::space::{
     Budget, PARTITIONS_BYTES, Refusal, Space, check_name, doubled, invalid_config, invalid_request,
     own_record_bytes, split,
 };
+use super::{archives, mirrors};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
@@ -159,6 +159,7 @@ fn create_topics(
                     let record = topic_record(config, topic, id, configs.clone());
                     let source = source.map(|it| Source { partitions, ..it });
                     let archive = archives::archive_record(image, &record, source, ids);
+                    records.extend(mirrors::first_use(image, &record));
                     records.extend([Record::Topic(record)].into_iter().chain(archive));
                     records.extend(new_partitions(image, config, topic, id, partitions));
                 }
@@ -346,6 +347,7 @@ fn check_configs(image: &Image, config: &Config, topic: &NewTopic) -> Result<New
         .iter()
         .filter_map(|it| Some((&it.name[..], it.value.as_deref()?)));
     let mut set: Set = set.collect();
+    mirrors::check_new_topic(&topic.name, &set)?;
     let source = archives::take_source(image, &mut set)?;
     check_topic(image, config, &topic.name, &mut set)?;
     check_level(image, &set)?;

@@ -24,7 +24,7 @@ use crate::image::state::Image;
 use crate::image::throttles::is_rate;
 use crate::image::topic_config::TopicConfig;
 use crate::image::{ARCHIVE_ADOPTING, ARCHIVE_NAME, ARCHIVE_PARTITIONS, ArchiveName};
-use crate::image::{AUTHORIZER_MODE, SUPER_USERS};
+use crate::image::{AUTHORIZER_MODE, MIRROR_SOURCE, SUPER_USERS};
 
 /// The approximate bytes of memory that the configs of one resource take in a response.
 pub const DESCRIBED_BYTES: u64 = 8 << 10;
@@ -71,6 +71,7 @@ pub(super) fn of_topic(
                 value,
                 "With false, no share group writes dead letters to the topic.",
             ),
+            MIRROR_SOURCE => plain(&it.key, Kind::Text, value, "What this mirror topic copies."),
             _ => plain(&it.key, Kind::Int, value, "For tests."),
         }
     });
@@ -536,6 +537,7 @@ fn of_resource(
             let each = ranges.map(|it| it.state.former_replicas().len());
             let replicas = each.max().unwrap_or(0).max(1);
             let wanted = |key: &str| match inherits {
+                _ if key == MIRROR_SOURCE && asks_for_all(query) => false,
                 true if key == MIN_ISR && capped_min_isr(image, replicas).is_some() => true,
                 true => value_of(topic.configs(), key).is_some(),
                 false => is_asked(query, key),

@@ -13,6 +13,7 @@ mod decide;
 mod defaults;
 mod describe;
 mod initial_configs;
+mod mirrors;
 mod placement;
 mod planted;
 mod publisher;

@@ -18,7 +18,9 @@ use bytes::Bytes;
 use crate::batch::BatchHeader;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
-use crate::log::{Ages, AppendError, Appended, Log, Position, Prefix, Retention, ValidatedBatch};
+use crate::log::{
+    Ages, AppendError, Appended, Log, MirroredBatch, Position, Prefix, Retention, ValidatedBatch,
+};
 use role::Role;
 use tiering::Tiering;
 
@@ -194,14 +196,23 @@ impl Replica {
         validated: &ValidatedBatch,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
-        let Some(leader) = self.role.leader() else {
-            return Err(AppendError::of_request(
-                ErrorCode::NotLeaderOrFollower,
-                "another broker leads",
-            ));
-        };
-        let leads = (leader.epoch, leader.only);
-        self.log.append(records, validated, leads, now_ms)
+        self.log.append(records, validated, self.leads()?, now_ms)
+    }
+
+    /// The same for [`Log::append_mirrored`].
+    pub(crate) fn append_mirrored(
+        &mut self,
+        batch: &MirroredBatch,
+        now_ms: i64,
+    ) -> Result<[Bytes; 2], AppendError> {
+        Ok(self.log.append_mirrored(batch, self.leads()?, now_ms))
+    }
+
+    /// The leader's epoch, and whether it is the only replica.
+    fn leads(&self) -> Result<(i32, bool), AppendError> {
+        let leads = self.role.leader().map(|it| (it.epoch, it.only));
+        let text = "another broker leads";
+        leads.ok_or_else(|| AppendError::of_request(ErrorCode::NotLeaderOrFollower, text))
     }
 
     /// Returns the result of [`Log::epoch_end`] for the leader's response to a client.

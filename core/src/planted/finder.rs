@@ -22,4 +22,6 @@ pub enum Finder {
     QueueSeeds,
     /// A seed of a cluster with tiered storage: `seedlog-sim cluster --planted`.
     TieringSeeds,
+    /// A seed of a cluster with a mirror: `seedlog-sim cluster --planted`.
+    MirrorSeeds,
 }

@@ -447,6 +447,17 @@ bugs! {
     DamagedFirstIndexStopsFork = 815, [Scenario("scenarios/cluster/recovery-finds-a-damaged-first-index.sim")], "A partition never finishes its adoption if a Put has damaged the only index of its fork.";
     QueueMissesArchivedElection = 816, [Scenario("scenarios/cluster/queue-sleeps-through-an-archived-election.sim")], "A queue skips the offsets that an unclean election has reused, once the disks have dropped them.";
 
+    // The mirror.
+    MirroredBatchIsStamped = 830, [MirrorSeeds], "The leader gives a mirrored batch its own time.";
+    ExpectedEndIgnored = 831, [MirrorSeeds], "The leader takes a mirror's repeated append, and gives its batches later offsets.";
+    MirrorTopicTakesTransactions = 832, [MirrorSeeds], "A transaction adds a mirror topic, and its abort appends a marker there.";
+    PromotedTopicTakesAppends = 833, [MirrorSeeds], "A promoted topic takes a late append of the mirror.";
+    PromotedTopicTakesMirrorCommits = 834, [MirrorSeeds], "The coordinator takes the mirror's late commit for a promoted topic.";
+    MirrorCopiesAborted = 835, [MirrorSeeds], "The mirror copies the batches of aborted transactions.";
+    MirrorSkipsComparison = 836, [MirrorSeeds], "The mirror goes on after an unclean election of the source without comparing the logs.";
+    EmptyResponseClosesGap = 837, [MirrorSeeds], "The mirror takes an empty response for a gap up to the last stable offset.";
+    MirrorLeavesGapOpen = 838, [MirrorSeeds], "The mirror asks for no marker at the end of its copy.";
+
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";
     ProxyTellsFirstOffsets = 951, [Scenario("scenarios/cluster/http-producer.sim"), Test("merged_requests_learn_their_own_offsets")], "Each request of a merged batch is told the batch's first offsets.";

@@ -7,13 +7,12 @@ use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::{BALANCING_SINCE, is_balancing};
+use crate::image::mirror::{MIRROR_FEATURE, MIRROR_SINCE};
 use crate::image::numeric_configs::NumericConfig;
-use crate::image::record::USED_FEATURES;
 use crate::image::record::{BACKOFF_SINCE, TIERING_SINCE};
 use crate::image::{
-    ConfigEntry, ConfigsRecord, FEATURE, LEVEL, LevelRecord, MemberRecord, Record, SHARE_FEATURE,
-    SHARE_GROUPS_SINCE, Security, ShareConfig, TRANSACTION_FEATURE, TRANSACTIONS_SINCE,
-    TRANSACTIONS_TOPIC, UnregisterRecord,
+    FEATURE, LEVEL, LevelRecord, MemberRecord, Record, SHARE_FEATURE, SHARE_GROUPS_SINCE, Security,
+    ShareConfig, TRANSACTION_FEATURE, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, UnregisterRecord,
 };
 use crate::image::{Image, dead_letters};
 use crate::metadata::brokers;
@@ -138,15 +137,6 @@ fn only_update(request: &UpdateFeaturesRequest) -> Result<&FeatureUpdate, String
     }
 }
 
-/// The record that must precede the first share group. It keeps the cluster from going below their level.
-fn share_groups_record() -> Record {
-    let used = ConfigEntry {
-        key: SHARE_FEATURE.into(),
-        value: "1".into(),
-    };
-    Record::Configs(ConfigsRecord::of_broker(USED_FEATURES, vec![used]))
-}
-
 fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) -> Outcome {
     let image = view.image;
     let refuse = |why| Err((ErrorCode::InvalidUpdateVersion, why));
@@ -156,9 +146,9 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
         _ => false,
     };
     if matches!(&request.updates[..], [it] if is_share(it)) {
-        return Ok(Vec::from_iter(
-            (!image.has_share_groups()).then(share_groups_record),
-        ));
+        // This precedes the first share group, and keeps the cluster from going below their level.
+        let first_use = (!image.has_share_groups()).then(|| image.using(SHARE_FEATURE));
+        return Ok(Vec::from_iter(first_use));
     }
     let update = match only_update(request) {
         Ok(update) => update,
@@ -238,6 +228,9 @@ fn unsupported_feature(view: &View, level: i16, next_voters: &[NodeId]) -> Optio
         }
         ..TIERING_SINCE if image.archives().iter().next().is_some() => {
             Some("tiered topics, and this cluster has an archive".into())
+        }
+        ..MIRROR_SINCE if image.has_used(MIRROR_FEATURE) => {
+            Some("mirror topics, and this cluster has had one".into())
         }
         _ if newer.is_some() => newer.map(|it| format!("{it}: delete that config first")),
         1 => needs_level_2(view, next_voters).map(String::from),

@@ -48,7 +48,7 @@ impl Requests {
 
     fn batch_fits(&self, config: &Config, storage: &Storage, batch: &Batch, large: bool) -> bool {
         let large = large && !self.blocked_batches.is_large_due();
-        !storage.batch_must_wait(config, batch.records.len(), large)
+        !storage.batch_must_wait(config, batch.journal_bytes(config), large)
     }
 
     /// The first blocked admin write that fits now.
@@ -84,10 +84,11 @@ impl Requests {
     }
 
     /// Whether a blocked write needs a checkpoint, and not only the end of the running sync.
-    pub fn waits_for_journal_space(&self, storage: &Storage) -> bool {
+    pub fn waits_for_journal_space(&self, config: &Config, storage: &Storage) -> bool {
         let mut batches = self.blocked_batches.fronts();
         self.blocked_admin.iter().any(|it| !it.is_empty())
-            || batches.any(|(large, batch)| !storage.has_space_for(batch.records.len(), large))
+            || batches
+                .any(|(large, batch)| !storage.has_space_for(batch.journal_bytes(config), large))
     }
 
     /// Drops the caller's controller request if it is still blocked. Returns whether it was.

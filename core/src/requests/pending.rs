@@ -4,6 +4,8 @@ use bytes::Bytes;
 
 use super::isolation::Isolation;
 use crate::api::Request;
+use crate::batch::is_mirror_append;
+use crate::config::Config;
 use crate::contract::{PartitionResult, TransactionRef};
 use crate::ids::{Caller, ConnId, PartId, PartitionId};
 use crate::log::{AppendError, ValidatedBatch};
@@ -67,6 +69,16 @@ pub struct Batch {
     pub records: Bytes,
     /// The result of validation; `None` before that.
     pub admitted: Option<Result<ValidatedBatch, AppendError>>,
+}
+
+impl Batch {
+    /// The bytes for which it needs journal space. A leader takes only so many of a mirror's append.
+    pub fn journal_bytes(&self, config: &Config) -> usize {
+        match config.batch_bytes_max() as usize {
+            most if self.records.len() > most && is_mirror_append(&self.records) => most,
+            _ => self.records.len(),
+        }
+    }
 }
 
 #[cfg(test)]

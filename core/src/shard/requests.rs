@@ -2,7 +2,7 @@
 
 use super::{Shard, turn};
 use crate::api::{Request, Response};
-use crate::batch::is_transactional;
+use crate::batch::{MirrorAppend, is_transactional};
 use crate::contract::{
     Effects, Internal, InternalRequest, PartitionRequest, SessionRequest, ShardParts, ShardRequest,
     ShardResponse,
@@ -305,7 +305,8 @@ impl Shard {
 
     /// Whether a write needs a checkpoint to free journal space, and not only the end of the running sync.
     pub fn waits_for_journal_space(&self) -> bool {
-        self.requests.waits_for_journal_space(&self.storage)
+        self.requests
+            .waits_for_journal_space(&self.config, &self.storage)
             || self.is_held(&self.groups)
             || self.is_held(&self.transactions)
             || self.replication.waits_for_journal_space()
@@ -332,10 +333,11 @@ impl Shard {
                     .decide_own(turn, storage, caller, &client, &request)
             }
             Blocked::Batch(batch) => {
-                let validated = batch.admitted.clone();
-                let outcome = self
-                    .storage
-                    .produce(turn, batch.id, &batch.records, validated);
+                let (storage, records) = (&mut self.storage, &batch.records);
+                let outcome = match MirrorAppend::parse(records) {
+                    Some((append, rest)) => storage.append_mirrored(turn, batch.id, append, rest),
+                    None => storage.produce(turn, batch.id, records, batch.admitted.clone()),
+                };
                 self.requests.produced(turn, &self.storage, &batch, outcome);
             }
             Blocked::DeleteRecords { at, id, offset } => {

@@ -123,7 +123,8 @@ impl Storage {
     /// an open transaction holds back retention.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS, or KAFKA_STORAGE_ERROR without space. Nothing is appended then.
+    /// NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS, POLICY_VIOLATION in a mirror topic, or KAFKA_STORAGE_ERROR without
+    /// space. Nothing is appended then.
     pub fn append_marker(
         &mut self,
         turn: &mut Turn,
@@ -133,6 +134,10 @@ impl Storage {
         let replica = self.replica(id).ok_or(ErrorCode::NotLeaderOrFollower)?;
         if let Some(error) = cannot_commit(replica) {
             return Err(error.code);
+        }
+        // It would take an offset of the source. If the topic is promoted by now, the coordinator's next attempt passes.
+        if turn.image.is_mirror(id) && !planted!(turn, MirrorTopicTakesTransactions) {
+            return Err(ErrorCode::PolicyViolation);
         }
         let batch = replica.log().marker_batch(marker, turn.now.wall_ms);
         // A client can cause any number of markers that end nothing, so those must leave the reserve alone.
@@ -357,7 +362,7 @@ impl Storage {
 }
 
 /// Why a batch that is appended now could not be committed.
-fn cannot_commit(replica: &Replica) -> Option<AppendError> {
+pub(super) fn cannot_commit(replica: &Replica) -> Option<AppendError> {
     let (code, text) = match replica.leader_epoch() {
         ..0 => (ErrorCode::NotLeaderOrFollower, "another broker leads"),
         _ if replica.is_under_min_isr() => (
@@ -399,18 +404,18 @@ fn send_again() -> AppendError {
     AppendError::of_request(ErrorCode::NotEnoughReplicas, text)
 }
 
-fn no_space() -> AppendError {
+pub(super) fn no_space() -> AppendError {
     let text = "the disk is full or the journal has no room";
     AppendError::of_request(ErrorCode::KafkaStorageError, text)
 }
 
-fn unwritable() -> AppendError {
+pub(super) fn unwritable() -> AppendError {
     let text = "the partition's files cannot be written";
     AppendError::of_request(ErrorCode::KafkaStorageError, text)
 }
 
 /// Refuses a batch that can never fit into the journal or into a segment.
-fn check_size(turn: &Turn, log: &Log, bytes: usize) -> Result<(), AppendError> {
+pub(super) fn check_size(turn: &Turn, log: &Log, bytes: usize) -> Result<(), AppendError> {
     if bytes as u64 > turn.config.batch_bytes_max() {
         planted!(turn, OversizedBatchIsRetriable => return Err(no_space()));
         let text =

@@ -32,6 +32,7 @@ mod compaction;
 mod disk_ops;
 mod journal;
 mod lifecycle;
+mod mirror;
 mod misdirected;
 mod repair;
 mod replicas;

@@ -11,7 +11,7 @@ use super::reads::objects_of;
 use super::store::{Call, Failure, Progress};
 use super::upload::Putting;
 use crate::format::archive::{Entry, Folder, Index, Key, Page};
-use crate::image::{Part, Pointer};
+use crate::image::{MIRROR_SOURCE, Part, Pointer};
 
 #[derive(Clone, Debug)]
 pub struct Indexing {
@@ -160,7 +160,14 @@ fn committed_index(cx: &mut Context) -> Progress<Index> {
     let topic = cx.turn.image.topic_of(cx.id).ok_or(Failure::Outdated)?;
     let mut index = Index {
         topic: topic.name().into(),
-        configs: topic.configs().to_vec(),
+        // A restored topic is no mirror.
+        configs: Vec::from_iter(
+            topic
+                .configs()
+                .iter()
+                .filter(|it| it.key != MIRROR_SOURCE)
+                .cloned(),
+        ),
         partitions: topic.partitions(),
         start: pointer.start,
         entries: Vec::new(),

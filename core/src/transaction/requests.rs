@@ -11,6 +11,7 @@ use crate::error_code::ErrorCode;
 use crate::group::partition_of;
 use crate::ids::{PartitionId, ProducerIdAndEpoch};
 use crate::image::{Image, OFFSETS_TOPIC};
+use crate::planted::Knobs;
 
 /// A request to a transaction coordinator.
 #[derive(Clone, Debug)]
@@ -106,8 +107,11 @@ pub fn decide(
     })
 }
 
-fn resolve(image: &Image, name: &str, index: i32) -> Result<PartitionId, ErrorCode> {
+fn resolve(knobs: &Knobs, image: &Image, name: &str, index: i32) -> Result<PartitionId, ErrorCode> {
     match image.named(name) {
+        Some((_, known)) if known.is_mirror() && !planted!(knobs, MirrorTopicTakesTransactions) => {
+            Err(ErrorCode::PolicyViolation)
+        }
         Some((topic, known)) if known.has(index) => Ok(PartitionId {
             topic,
             index: index as u32,
@@ -116,15 +120,16 @@ fn resolve(image: &Image, name: &str, index: i32) -> Result<PartitionId, ErrorCo
     }
 }
 
-/// Adds all partitions, or none if one is unknown.
+/// Adds all partitions, or none if one is unknown or a mirror.
 fn add_partitions(
     transition: &mut Transition,
     image: &Image,
     request: &AddPartitionsToTxnRequest,
 ) -> Result<AddPartitionsToTxnResponse, ErrorCode> {
+    let knobs = transition.knobs();
     let all = request.topics.iter().flat_map(|topic| {
         let indexes = topic.partitions.iter();
-        indexes.map(|index| resolve(image, &topic.name, *index))
+        indexes.map(|index| resolve(knobs, image, &topic.name, *index))
     });
     let of_known = match all.collect::<Result<Vec<_>, _>>() {
         Ok(partitions) => {
@@ -137,7 +142,9 @@ fn add_partitions(
     let topics = request.topics.iter().map(|topic| {
         let outcomes = topic.partitions.iter().map(|&index| TxnPartitionAdded {
             index,
-            error: resolve(image, &topic.name, index).err().unwrap_or(of_known),
+            error: resolve(knobs, image, &topic.name, index)
+                .err()
+                .unwrap_or(of_known),
         });
         TxnTopicAdded {
             name: topic.name.clone(),

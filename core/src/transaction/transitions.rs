@@ -18,6 +18,7 @@ use crate::contract::TransactionEvent;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, ProducerIdAndEpoch};
 use crate::ledger::Context;
+use crate::planted::Knobs;
 
 /// The most bytes of partitions in one transaction. Every add rewrites all of them.
 const PARTITIONS_BYTES_MAX: u64 = 256 << 10;
@@ -34,6 +35,10 @@ pub struct Transition<'a> {
 }
 
 impl<'a> Transition<'a> {
+    pub fn knobs(&self) -> &'a Knobs {
+        &self.context.turn.config.knobs
+    }
+
     pub fn new(
         context: &'a Context<'a>,
         id: &'a str,

@@ -36,10 +36,13 @@ pub(super) fn index(batches: &[Bytes], map: &KeyMap, room: usize) -> Option<Work
     let mut is_full = false;
     'all: for batch in batches {
         let (head, records) = unpack(batch)?;
-        let mut records = &records[..];
+        let (mut records, mut next) = (&records[..], head.base_offset);
         for _ in 0..head.record_count {
             let record = take_record(&mut records).ok()?;
             let offset = head.base_offset + record.offset_delta;
+            // No leader has validated the records of a mirrored batch.
+            (next..head.next_offset()).contains(&offset).then_some(())?;
+            next = offset + 1;
             let Some(key) = record.key.filter(|_| offset >= map.end) else {
                 continue;
             };

@@ -128,7 +128,11 @@ fn find_timestamp(
         } else {
             head.base_timestamp.saturating_add(time_delta)
         };
-        let offset = head.base_offset.saturating_add(offset_delta);
+        // No leader has validated the records of a mirrored batch.
+        if !(0..=head.last_offset_delta.into()).contains(&offset_delta) {
+            return Err(ErrorKind::InvalidData.into());
+        }
+        let offset = head.base_offset + offset_delta;
         if time < wanted || offset < from {
             continue;
         }

@@ -3,6 +3,7 @@
 mod admin;
 mod broker;
 mod logins;
+mod mirror;
 mod queues;
 mod quotas;
 mod requests;

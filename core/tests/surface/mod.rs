@@ -12,6 +12,7 @@ mod expiry;
 mod groups;
 mod joining;
 mod members;
+mod mirror;
 mod operating;
 mod queues;
 mod retention;

@@ -22,7 +22,7 @@ fn find(broker: &mut Broker) -> Coordinator {
 }
 
 /// Sends UpdateFeatures, and returns the error message if it is refused.
-fn update(broker: &mut Broker, feature: &str, level: i16) -> Option<String> {
+pub fn update(broker: &mut Broker, feature: &str, level: i16) -> Option<String> {
     let request = UpdateFeaturesRequest {
         updates: vec![FeatureUpdate {
             feature: feature.into(),

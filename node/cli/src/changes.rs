@@ -22,13 +22,14 @@ fn is_change(matches: &ArgMatches) -> bool {
             "ls" | "describe" | "get" | "status" | "health" | "members",
         ]
         | ["bench", "consume"]
+        | ["mirror", "verify"]
         | ["schema", "check" | "export"] => false,
         ["schema", "config"] => ["compatibility", "mode", "reset"].into_iter().any(is_given),
         ["consume"] => is_given("group") || is_given("queue"),
         ["topic", "trim"] | ["group", "reset" | "resend"] | ["acl", "enforce"] => {
             is_given("execute")
         }
-        ["cluster", "rebalance"] => !is_given("dry_run"),
+        ["cluster", "rebalance"] | ["mirror", "run"] => !is_given("dry_run"),
         ["group", "config"] => is_given("changes") || is_given("unset"),
         ["acl", "mode"] => is_given("mode"),
         ["acl", "super-users"] => is_given("names") || is_given("clear"),

@@ -21,6 +21,7 @@ mod export;
 mod group;
 mod inspect;
 mod interrupt;
+mod mirror;
 mod outage;
 mod output;
 mod private_file;
@@ -120,6 +121,8 @@ enum Command {
     },
     /// List and verify the archives of tiered topics in a remote store, and restore a topic from one.
     Tier(tier::Tier),
+    /// Copy topics from Kafka or another Seedlog at the same offsets, and promote the copies.
+    Mirror(Remote<mirror::Mirror>),
     /// Show a cluster's health, members and configs, and move its partitions.
     Cluster(Cluster),
     /// List, describe, reset and delete consumer groups and share groups.
@@ -267,6 +270,7 @@ fn run_command() -> ExitCode {
         Command::Cluster(options) => cluster::run(&options),
         Command::Group { command, printing } => group::run(&command, printing.output()),
         Command::Tier(options) => tier::run(&options),
+        Command::Mirror(it) => it.run(mirror::run),
         Command::Txn(it) => it.run(txn::run),
         Command::User(it) => it.run(user::run),
         Command::Acl(it) => it.run(acl::run),

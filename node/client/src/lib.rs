@@ -19,6 +19,7 @@ pub mod error;
 pub mod filter;
 pub mod groups;
 pub mod http;
+pub mod mirrors;
 pub mod outage;
 pub mod partitioner;
 pub mod position;

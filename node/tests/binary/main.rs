@@ -25,6 +25,7 @@ mod log;
 mod memory;
 mod metrics;
 mod migration;
+mod mirror;
 mod mistakes;
 mod operate;
 mod ports;

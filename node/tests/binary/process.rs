@@ -114,7 +114,11 @@ pub fn started(command: &mut Command) -> Broker {
 
 /// A broker that has no address before it is [`ready`].
 pub fn spawned(command: &mut Command) -> Broker {
-    let process = command.stdout(Stdio::piped()).spawn().expect("started");
+    watched(command.stdout(Stdio::piped()).spawn().expect("started"))
+}
+
+/// A process that is killed when the result is dropped.
+pub fn watched(process: Child) -> Broker {
     Broker {
         address: String::new(),
         banner: String::new(),

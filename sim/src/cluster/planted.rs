@@ -34,6 +34,7 @@ pub fn all() -> Vec<Options> {
         .chain(found_by(Finder::TransactionSeeds, false))
         .chain(found_by(Finder::QueueSeeds, false))
         .chain(found_by(Finder::TieringSeeds, false))
+        .chain(found_by(Finder::MirrorSeeds, false))
         .collect()
 }
 
@@ -46,6 +47,7 @@ pub fn seeds(bug: u16) -> Vec<u64> {
             (Finder::TransactionSeeds, "transactions"),
             (Finder::QueueSeeds, "queues"),
             (Finder::TieringSeeds, "tiering"),
+            (Finder::MirrorSeeds, "mirror"),
         ];
         let mut needed = features
             .iter()

@@ -36,7 +36,7 @@ pub use machine::{Event, LinkEvent, Machine};
 
 pub use process::{Step, kill, panic_text, start, take, turn, waits_for_tasks};
 pub use rest::unrest;
-pub use rows::wrong_entry;
+pub use rows::{MIRROR_PREFIX, wrong_entry};
 pub use sockets::Sockets;
 
 /// Limits with memory pools so small that a few clients exhaust them.

@@ -11,6 +11,9 @@ use seedlog_core::shard::Shard;
 use super::host::Host;
 use crate::disk::SimDisk;
 
+/// The name of a mirror topic is this and its source's. The name outlasts the promotion.
+pub const MIRROR_PREFIX: &str = "topic-mirror-";
+
 /// Checks the entries of the index files that a shard has read, once the shard has handled all its inputs.
 pub fn check(host: &mut impl Host, shard: usize) {
     let thread = host.parts().machine.threads.get_mut(shard);
@@ -58,9 +61,11 @@ fn first_mismatch(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) 
     rows.find_map(|row| {
         let stored = bytes.get(usize::try_from(row.position).ok()?..)?;
         let header = verify(stored).ok()?;
-        // An entry also covers a gap before its batch. Compaction leaves such gaps.
+        // An entry also covers a gap before its batch. Compaction and mirrors leave such gaps.
         // So do deleted records that a replica has never had, or that a repair has left out.
-        let may_have_gap = log.config().compacts || header.base_offset <= log.start();
+        let may_have_gap = log.config().compacts
+            || header.base_offset <= log.start()
+            || log.dir().contains(MIRROR_PREFIX);
         let is_after_gap = may_have_gap && row.base < header.base_offset;
         let id = log.id();
         let base = if is_after_gap {

@@ -3,12 +3,19 @@
 use super::partial::{PartialResponse, PartitionApi, Parts, SequencedBatch};
 use super::validation::{Deduplicated, RequestOptions, Topics, deduplicated, time_refused};
 use crate::api::*;
-use crate::batch::Marker;
+use crate::batch::{Marker, is_mirror_append};
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
 use crate::image::{Image, SCHEMAS_TOPIC, Topic, is_internal};
 use crate::metadata::shard_of;
+
+const NOT_PROMOTED: &str =
+    "the topic is a mirror, and takes no other records until `seedlog mirror promote`";
+
+fn is_of_producer(part: &PartitionRequest) -> bool {
+    matches!(part, PartitionRequest::Produce(records) if !is_mirror_append(records))
+}
 
 fn partition_of(id: Uuid, topic: &Topic, index: i32) -> Result<PartitionId, ErrorCode> {
     match u32::try_from(index) {
@@ -118,6 +125,8 @@ pub fn split(
         let internal = known.is_ok_and(|(_, it)| {
             is_internal(it.name()) && !(it.name() == SCHEMAS_TOPIC && is_own())
         });
+        // No topic becomes a mirror, so the metadata of this shard is new enough.
+        let is_mirror = known.is_ok_and(|(_, it)| it.is_mirror());
         for (nth, (index, part)) in parts.into_iter().enumerate() {
             let slot = partial.slots.len() as u32;
             partial.slots.push((index, None));
@@ -134,6 +143,10 @@ pub fn split(
                 None => known.and_then(|(id, it)| partition_of(id, it, index)),
             };
             match resolved.and_then(|id| options.refused(&part, internal).map_or(Ok(id), Err)) {
+                Ok(_) if is_mirror && is_of_producer(&part) => {
+                    let error = ErrorCode::PolicyViolation;
+                    partial.put(slot, part.failed(index, error, Some(NOT_PROMOTED)))
+                }
                 Ok(id) => routed.push((slot, id, part)),
                 Err(error) => partial.put(slot, part.failed(index, error, None)),
             }

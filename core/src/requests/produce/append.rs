@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::validation::{QueuedBatch, ToCheck, shed_error};
 use crate::api::{PartitionProduced, RecordError};
-use crate::batch::{is_compressed, parse_header};
+use crate::batch::{is_compressed, is_mirror_append, parse_header};
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartId, PartitionId, WorkId};
@@ -27,6 +27,9 @@ impl Requests {
         mut batch: Batch,
         replica: &Replica,
     ) -> Option<Batch> {
+        if is_mirror_append(&batch.records) {
+            return Some(batch);
+        }
         let mut to_check = None;
         let recompressed = replica.log().recompression(&batch.records);
         if is_compressed(&batch.records) || recompressed.is_some() {

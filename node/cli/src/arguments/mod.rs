@@ -240,7 +240,8 @@ impl Arguments {
         let profiles = Profiles::of_user(environment);
         // `cluster health --metrics` names its broker too.
         let naming = ["bootstrap", "command-config", "plaintext", "metrics"];
-        let is_named = naming.into_iter().any(is_typed);
+        let names = |long| is_typed(long) && (long != "metrics" || command.get_name() == "health");
+        let is_named = naming.into_iter().any(names);
         let name = match (
             self.values("profile").pop(),
             variables::profile(environment)?,

@@ -14,10 +14,11 @@ use clap::Subcommand;
 use seedlog_base::config::units::name_and_value;
 use seedlog_base::logging::escape;
 use seedlog_client::error::check_response;
+use seedlog_client::mirrors::{mark_in, marks_request};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
-    EARLIEST, LATEST, config_source, create_topic, delete_topic_request, describe_topic, metadata,
-    offsets, topic_configs,
+    EARLIEST, LATEST, config_source, configs_in, create_topic, delete_topic_request,
+    describe_topic, metadata, offsets, topic_configs,
 };
 use seedlog_core::api::*;
 use seedlog_core::image::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
@@ -234,6 +235,11 @@ fn describe(
         offsets(client, &led, EARLIEST)?,
         offsets(client, &led, LATEST)?,
     );
+    let mark = configs
+        .as_ref()
+        .ok()
+        .map(|_| configs_in(client.call(&marks_request([name]))?, name));
+    let mirror_of = mark.transpose()?.and_then(|it| mark_in(&it));
     let description = Description {
         topic,
         starts,
@@ -242,9 +248,16 @@ fn describe(
     if output == Output::Json {
         let mut json = description.json(&configs?);
         tiers.iter().for_each(|it| json["archive"] = it.json());
+        mirror_of
+            .iter()
+            .for_each(|it| json["mirror_of"] = it.to_string().into());
         return print_json(&json);
     }
-    print_line(&format!("{name}  id={}", description.topic.id.to_base64()))?;
+    let mirror_of = mirror_of.map_or(String::new(), |it| format!("  mirror of {it}"));
+    print_line(&format!(
+        "{name}  id={}{mirror_of}",
+        description.topic.id.to_base64()
+    ))?;
     match output {
         Output::Terminal => description.print_table()?,
         _ => description.print_lines()?,

@@ -8,8 +8,9 @@ use std::future::{Future, poll_fn};
 use std::task::Poll;
 use std::time::Duration;
 
-use seedlog_client::cluster::{Disk, Partitions, TopicPartition, add_page};
+use seedlog_client::cluster::{CHUNK_SIZE, Disk, Partitions, TopicPartition, add_page};
 use seedlog_client::error::{ClientError, ClientErrorKind};
+use seedlog_client::mirrors::{mark_in, marks_request};
 use seedlog_client::response;
 use seedlog_client::topics::Isolation;
 use seedlog_core::api::*;
@@ -77,6 +78,8 @@ pub struct Survey<'a> {
     /// The first error of each part.
     missing: RefCell<BTreeMap<&'static str, ApiError>>,
     internal_topics: RefCell<BTreeSet<String>>,
+    /// The topics whose configs the viewer may read. A request for others would be logged as denied at each refresh.
+    configured_topics: RefCell<BTreeSet<String>>,
     cluster: OnceCell<DescribeClusterResponse>,
 }
 
@@ -86,6 +89,7 @@ impl Survey<'_> {
             client,
             missing: RefCell::default(),
             internal_topics: RefCell::default(),
+            configured_topics: RefCell::default(),
             cluster: OnceCell::new(),
         }
     }
@@ -180,6 +184,10 @@ impl Survey<'_> {
             }
             let internal = page.topics.iter().filter(|it| it.is_internal);
             (self.internal_topics.borrow_mut()).extend(internal.filter_map(|it| it.name.clone()));
+            let configured = (page.topics.iter())
+                .filter(|it| permits(it.operations, AclOperation::DescribeConfigs));
+            (self.configured_topics.borrow_mut())
+                .extend(configured.filter_map(|it| it.name.clone()));
             cursor = add_page(&mut all, page);
             if cursor.is_none() {
                 return Ok(all);
@@ -190,6 +198,23 @@ impl Survey<'_> {
     /// Whether [`Survey::partitions`] has described this topic as internal.
     pub fn is_internal(&self, topic: &str) -> bool {
         self.internal_topics.borrow().contains(topic)
+    }
+
+    /// What each mirror topic copies, among those that [`Survey::partitions`] has described.
+    pub async fn mirrors(&self) -> BTreeMap<String, String> {
+        let names = Vec::from_iter(self.configured_topics.borrow().iter().cloned());
+        let mut marks = BTreeMap::new();
+        for some in names.chunks(CHUNK_SIZE) {
+            let response = self.ask(self.node(), marks_request(some)).await;
+            let Some(Response::DescribeConfigs(response)) = self.note("configs", response) else {
+                break;
+            };
+            let each = response.results.into_iter();
+            marks.extend(
+                each.filter_map(|it| Some((it.resource_name, mark_in(&it.configs)?.to_string()))),
+            );
+        }
+        marks
     }
 
     /// Each partition's offset at `EARLIEST` or `LATEST`, if its leader tells it.

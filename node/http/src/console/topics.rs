@@ -28,10 +28,11 @@ fn size(disks: &BTreeMap<NodeId, Disk>, key: &TopicPartition) -> Option<u64> {
 
 pub async fn list(survey: &Survey<'_>) -> Result<Value, ApiError> {
     let all = survey.partitions(None).await?;
-    let (starts, ends, disks) = tokio::join!(
+    let (starts, ends, disks, mirrors) = tokio::join!(
         survey.offsets(&all, EARLIEST, ReadUncommitted),
         survey.offsets(&all, LATEST, ReadUncommitted),
         survey.disks(None),
+        survey.mirrors(),
     );
     let all = Vec::from_iter(&all);
     let topics = all
@@ -51,6 +52,7 @@ pub async fn list(survey: &Survey<'_>) -> Result<Value, ApiError> {
             json!({
                 "name": first.topic,
                 "is_internal": survey.is_internal(&first.topic),
+                "mirror_of": mirrors.get(&first.topic),
                 "partitions": partitions.len(),
                 "replicas": partition.replicas.len(),
                 "brokers": BTreeSet::from_iter(partitions.iter().flat_map(|(_, it)| &it.replicas).map(|it| it.0)),
@@ -107,13 +109,14 @@ pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
         known.retain(|key, _| ends.contains_key(key));
         (ends, survey.offsets(&known, LATEST, ReadCommitted).await)
     };
-    let (starts, (ends, stable), disks, troubles, configs, archive) = tokio::join!(
+    let (starts, (ends, stable), disks, troubles, configs, archive, mirrors) = tokio::join!(
         survey.offsets(&all, EARLIEST, ReadUncommitted),
         ends_and_stable,
         survey.disks(Some(vec![sizes])),
         troubles(survey, &all),
         configs(survey, RESOURCE_TOPIC, name),
         archive(survey, name),
+        survey.mirrors(),
     );
     let archive = survey.note("configs", archive).flatten();
     let partitions = all.iter().map(|(key, it)| {
@@ -133,6 +136,7 @@ pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
     });
     Ok(json!({
         "is_internal": survey.is_internal(name),
+        "mirror_of": mirrors.get(name),
         "partitions": Value::from_iter(partitions),
         "archive": archive.as_ref().map(|it| json!({"name": it.name, "bytes": it.bytes()})),
         "configs": survey.note("configs", configs),

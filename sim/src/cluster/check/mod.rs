@@ -17,6 +17,7 @@ pub mod decisions;
 mod flush;
 pub mod group_requests;
 pub mod groups;
+pub mod mirrors;
 pub mod monitor;
 pub mod promises;
 pub mod queues;

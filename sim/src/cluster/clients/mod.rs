@@ -13,6 +13,7 @@ mod group_consumer;
 pub mod groups;
 mod http;
 mod librdkafka;
+mod mirror;
 mod mixed;
 mod mover;
 mod operator;

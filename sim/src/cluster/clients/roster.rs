@@ -9,7 +9,9 @@ use super::mixed::{
 use super::restorer::Restorable;
 use super::*;
 use crate::cluster::history::drills::{MEMBER_GROUPS, SLOTS};
-use crate::cluster::scenario::workload::{IMPORTED, QUEUE_GROUPS, TABLE, UNSYNCED, WINDOWED};
+use crate::cluster::scenario::workload::{
+    IMPORTED, MIRRORS, QUEUE_GROUPS, TABLE, UNSYNCED, WINDOWED,
+};
 
 #[derive(Default)]
 struct Roster(Vec<Client>);
@@ -278,6 +280,15 @@ impl Client {
                 name,
                 tiering::TieringOperator::new(is_private),
                 1,
+            );
+        }
+        if let Some(it) = plan.workload.mirror {
+            roster.add("mirror operator", mirror::MirrorOperator::new(it), 2);
+            roster.add_many(
+                MIRRORS,
+                "mirror",
+                |nth| mirror::MirrorProcess::new(nth, it),
+                0,
             );
         }
         roster.0

@@ -9,6 +9,7 @@ use super::context::{Context, Outgoing, Routes, Script};
 use super::errors::first_error;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::workload::source_of;
 
 #[derive(Clone, Default)]
 pub struct Upgrader {
@@ -20,6 +21,11 @@ pub struct Upgrader {
 /// Returns the lowest level at which the other clients and the faults of this plan can work.
 fn lowest_level(cx: &Context) -> u64 {
     let plan = cx.plan;
+    // Once there is a mirror topic, the controller itself must refuse a lower level.
+    let mut topics = cx.history.metadata.topics.keys();
+    if plan.workload.mirror.is_some() && topics.all(|it| source_of(it).is_none()) {
+        return 9;
+    }
     // Once a group has a backoff, the controller itself must refuse a lower level.
     if plan.workload.queues.is_some_and(|it| it.backoff_ms > 0) && !cx.history.queues.is_set_up {
         return 8;

@@ -4,6 +4,7 @@ pub mod drills;
 pub mod groups;
 mod http;
 pub mod metadata;
+pub mod mirrors;
 pub mod ndjson;
 pub mod outcomes;
 mod phase;
@@ -164,6 +165,9 @@ pub struct History {
     pub outcomes: Outcomes,
     pub proxy: Proxy,
     pub queues: Queues,
+    pub mirrors: mirrors::Mirrors,
+    /// The planted bug, for the clients that run the product's code.
+    pub knobs: seedlog_core::planted::Knobs,
     pub tenancy: Tenancy,
     pub metadata: Metadata,
     pub drills: Drills,

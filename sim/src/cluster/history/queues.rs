@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::DeadLetterConfig;
-use seedlog_core::planted::Knobs;
 
 /// A record that a member has been delivered, and has not acknowledged.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +35,5 @@ pub struct Queues {
     pub ordered_resets: BTreeSet<&'static str>,
     /// What the writers of dead letters get from their brokers.
     pub dead_letter_configs: BTreeMap<String, DeadLetterConfig>,
-    pub knobs: Knobs,
     pub members: BTreeMap<(&'static str, u64), Member>,
 }

@@ -3,7 +3,9 @@
 use std::ops::RangeInclusive;
 
 use super::expect::{Expectation, unmet};
-use super::workload::{DEAD_LETTERS, TransactionsPlan, UNCLEAN, WIDE, Workload};
+use super::workload::{
+    DEAD_LETTERS, MIRRORED, TransactionsPlan, UNCLEAN, WIDE, Workload, source_of,
+};
 use crate::cluster::history::tenancy::is_tenant_topic;
 use crate::cluster::report::findings::Findings;
 
@@ -12,7 +14,7 @@ pub const UNTIL_END: u64 = u32::MAX as u64;
 /// The latest time at which the faults of a run end.
 pub const DURATION_MAX_MS: u64 = 600_000;
 
-pub const FEATURE_COUNTERS: [&str; 15] = [
+pub const FEATURE_COUNTERS: [&str; 21] = [
     "with-transactions",
     "with-security",
     "with-http",
@@ -28,6 +30,12 @@ pub const FEATURE_COUNTERS: [&str; 15] = [
     "with-security-tiering",
     "with-http-tiering",
     "with-queues-tiering",
+    "with-mirror",
+    "with-transactions-mirror",
+    "with-security-mirror",
+    "with-http-mirror",
+    "with-queues-mirror",
+    "with-tiering-mirror",
 ];
 
 macro_rules! named {
@@ -473,7 +481,14 @@ impl Plan {
     /// The first four of [`Plan::ALL_FEATURES`].
     pub const FEATURES: [&str; 4] = ["transactions", "security", "http", "queues"];
     /// The names that [`Plan::has_feature`] knows.
-    pub const ALL_FEATURES: &[&str] = &["transactions", "security", "http", "queues", "tiering"];
+    pub const ALL_FEATURES: &[&str] = &[
+        "transactions",
+        "security",
+        "http",
+        "queues",
+        "tiering",
+        "mirror",
+    ];
 
     /// Whether the plan has the feature of this name.
     pub fn has_feature(&self, name: &str) -> bool {
@@ -483,6 +498,7 @@ impl Plan {
             "http" => self.workload.http.is_some(),
             "queues" => self.workload.queues.is_some(),
             "tiering" => self.workload.tiering.is_some(),
+            "mirror" => self.workload.mirror.is_some(),
             _ => false,
         }
     }
@@ -531,7 +547,22 @@ impl Plan {
 
     /// Whether this topic is used only by the client that created it, or by the group members.
     pub(crate) fn is_private(&self, topic: &str) -> bool {
-        (self.workload.is_standard() && topic.starts_with("topic-")) || topic == DEAD_LETTERS
+        (self.workload.is_standard() && topic.starts_with("topic-"))
+            || topic == DEAD_LETTERS
+            || (self.workload.mirror.is_some() && source_of(topic).is_some())
+    }
+
+    /// Returns the topics that the mirrors copy, if they exist.
+    pub(crate) fn mirrored_topics(&self) -> Vec<&str> {
+        let all = match self.workload.is_standard() {
+            true => MIRRORED.into(),
+            false => self.workload.topic_names(),
+        };
+        let bits = self.workload.mirror.map_or(0, |it| it.topics);
+        let each = (0..u64::BITS)
+            .zip(all)
+            .filter(|(nth, _)| bits >> nth & 1 == 1);
+        each.map(|it| it.1).collect()
     }
 
     /// Whether clients write to this partition, and read it.

@@ -1,5 +1,7 @@
 //! The topics, clients and consumer groups of a run.
 
+use crate::kernel::MIRROR_PREFIX;
+
 /// A standard topic of three replicas, from which nothing is deleted.
 pub const PLAIN: &str = "plain";
 /// The standard topic whose log start is moved.
@@ -162,6 +164,47 @@ impl QueuesPlan {
     }
 }
 
+/// The standard topics that a mirror may copy, by the bits of [`MirrorPlan::topics`].
+pub const MIRRORED: [&str; 7] = [PLAIN, TRIMMED, KEYED, STAMPED, EXPIRING, TABLE, UNCLEAN];
+/// The number of mirrors. Each copies all the topics.
+pub const MIRRORS: u64 = 2;
+/// The key of the records that a producer tries to write to a copy.
+pub const FOREIGN_KEY: &str = "foreign";
+
+/// The offsets that a forced promotion may skip. The gap must not fit into 32 bits.
+pub const SKIPPED: i64 = 1 << 33;
+
+/// Returns the source of a copy.
+pub fn source_of(topic: &str) -> Option<&str> {
+    topic.strip_prefix(MIRROR_PREFIX)
+}
+
+/// The settings of the line `with mirror`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MirrorPlan {
+    /// A bit for each topic to copy: of the declared topics, or else of [`MIRRORED`].
+    pub topics: u64,
+    pub partition_bytes: u64,
+    /// The time from which the operator promotes one copy, or 0 for never.
+    pub promote_ms: u64,
+}
+
+impl MirrorPlan {
+    pub const DEFAULT: MirrorPlan = MirrorPlan {
+        topics: 7,
+        partition_bytes: 8_000,
+        promote_ms: 0,
+    };
+
+    pub fn settings(&mut self) -> [Setting<'_>; 3] {
+        [
+            ("topics", &mut self.topics, 1, 127),
+            ("partition_bytes", &mut self.partition_bytes, 100, 1 << 20),
+            ("promote_ms", &mut self.promote_ms, 0, 600_000),
+        ]
+    }
+}
+
 /// The settings of the line `with tiering`. See `RemoteConfig`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TieringPlan {
@@ -313,6 +356,7 @@ pub struct Workload {
     pub http: Option<HttpPlan>,
     pub queues: Option<QueuesPlan>,
     pub tiering: Option<TieringPlan>,
+    pub mirror: Option<MirrorPlan>,
 }
 
 impl Default for Workload {
@@ -326,6 +370,7 @@ impl Default for Workload {
             http: None,
             queues: None,
             tiering: None,
+            mirror: None,
         }
     }
 }

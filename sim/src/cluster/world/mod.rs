@@ -31,7 +31,7 @@ use super::check::promises::Promises;
 use super::check::responses::arrivals::Responses;
 use super::check::security::Judge;
 use super::check::table::Table;
-use super::check::{queues, tiers, transactions};
+use super::check::{mirrors, queues, tiers, transactions};
 use super::clients::Client;
 use super::faults::damaged_files::Damage;
 use super::history::proxy::Proxy;
@@ -169,6 +169,7 @@ pub struct World {
     pub damage: Damage,
     pub store: store::Store,
     pub tiers: tiers::Judge,
+    pub mirrors: mirrors::Judge,
     pub monitor: Monitor,
     pub availability: Availability,
     pub responses: Responses,
@@ -217,6 +218,7 @@ impl World {
             damage: Damage::default(),
             store: store::Store::default(),
             tiers: tiers::Judge::default(),
+            mirrors: mirrors::Judge::default(),
             connections: BTreeMap::new(),
             held: BTreeMap::new(),
             availability: Availability::default(),
@@ -259,7 +261,7 @@ impl World {
             number: self.options.bug,
             ..Knobs::default()
         };
-        self.history.queues.knobs = knobs;
+        self.history.knobs = knobs;
         if let Some(http) = self.plan.workload.http {
             self.history.proxy = Proxy::new(http.timeout_ms, knobs);
         }

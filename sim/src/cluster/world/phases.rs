@@ -132,6 +132,7 @@ impl World {
             Phase::Reading => (
                 self.all_is_read()
                     .and(self.inside(self.queues_are_drained()))
+                    .and(self.inside(self.copies_are_level()))
                     .and(self.clients_are_done()),
                 Phase::Resting,
             ),

@@ -151,7 +151,8 @@ impl World {
             verdict = verdict
                 .and(self.transactions.catch_up(id, &mut self.monitor))
                 .and(self.check_log_start(place.node, id))
-                .and(self.read_letters(id));
+                .and(self.read_letters(id))
+                .and(self.check_mirror_topic(id));
             if id == METADATA {
                 verdict = verdict.and(self.monitor.check_snapshot(place.node));
             }

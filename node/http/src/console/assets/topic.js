@@ -15,8 +15,8 @@ import { MINOR, numbers, table, words } from './table.js';
 import { tailTab } from './tail.js';
 import { compact, distance, duration, size, total, whole } from './text.js';
 import { deleteTopic, editConfig, growTopic, trimTopic } from './topic-actions.js';
-import { endSeries } from './topics.js';
-import { card, gaps, heading, href, loaded, partitionLink, ranking, stats } from './widgets.js';
+import { endSeries, mirrorBadge } from './topics.js';
+import { card, gaps, heading, href, loaded, notice, partitionLink, ranking, stats } from './widgets.js';
 
 const TABS = {
   records: 'Records',
@@ -92,10 +92,10 @@ function figures(name, { partitions, configs, archive }) {
 
 export function topicPage(first) {
   const name = first.get('name') ?? '';
-  const received = ({ partitions, is_internal }, time) => {
+  const received = ({ partitions, is_internal, mirror_of }, time) => {
     record(endSeries(name), time, sum(partitions, 'end'));
     record(`size of ${name}`, time, asNumber(sum(partitions, 'bytes')));
-    display.resend = !is_internal && compose;
+    display.resend = !is_internal && !mirror_of && compose;
     if (!isOpen) openTab();
   };
   const poll = new Poll('topic', { query: () => ({ name }), received });
@@ -132,6 +132,13 @@ export function topicPage(first) {
   const tab = ([id, text]) =>
     h('a', { href: href('topic', { name, tab: id }), 'aria-current': id === current && 'page' }, text);
   const content = (data) => [
+    data.mirror_of &&
+      notice(
+        'plain',
+        `This topic copies ${data.mirror_of}. It takes no other records until `,
+        h('code', 'seedlog mirror promote'),
+        '.',
+      ),
     form?.(count()),
     figures(name, data),
     h('nav.tabs', { 'aria-label': 'Views of the topic' }, Object.entries(TABS).map(tab)),
@@ -141,12 +148,13 @@ export function topicPage(first) {
   const view = () => {
     const onclick = act(() => (form ? (form = null) : compose()));
     const tools = poll.data?.is_internal === false && [
-      h('button', { onclick, 'aria-expanded': String(form != null) }, 'Send a record'),
+      !poll.data.mirror_of && h('button', { onclick, 'aria-expanded': String(form != null) }, 'Send a record'),
       action('Add partitions', () => growTopic(name, count())),
       action('Trim', () => trimTopic(name)),
       action('Delete', () => deleteTopic(name)),
     ];
-    return [heading(name, { parent: [['Topics', href('topics')]], tools }), loaded(poll, content)];
+    const beside = mirrorBadge(poll.data);
+    return [heading(name, { parent: [['Topics', href('topics')]], beside, tools }), loaded(poll, content)];
   };
   return { title: name, poll, view, show, close, refresh };
 }

@@ -12,6 +12,7 @@ import { createTopic } from './topic-actions.js';
 import { badge, card, empty, filterBox, gaps, heading, input, loaded, ranking, topicLink } from './widgets.js';
 
 export const endSeries = (topic) => `end of ${topic}`;
+export const mirrorBadge = (topic) => topic?.mirror_of && badge('plain', 'mirror');
 const ALL = 'ends';
 /** The topics in the last sample of ALL. */
 let names = null;
@@ -26,7 +27,7 @@ function health({ offline, out_of_sync, brokers }) {
 
 const COLUMNS = [
   words('Topic', (it) => it.name, {
-    cell: (it) => [topicLink(it.name), ' ', it.is_internal && badge('plain', 'internal')],
+    cell: (it) => [topicLink(it.name), ' ', it.is_internal && badge('plain', 'internal'), mirrorBadge(it)],
   }),
   { title: 'State', cell: health, sort: (it) => `${it.offline} ${it.out_of_sync}` },
   numbers('Partitions', (it) => it.partitions, whole, MINOR),

@@ -189,14 +189,15 @@ impl World {
             let commits = &self.monitor.commits[&row.served?.id];
             let offset = row.requested.fetch_offset.clamp(0, commits.end);
             // Compaction may have removed any batch, so that the next is a later one.
-            let end = if self.monitor.compacts(row.served?.id) {
-                commits.end
+            let candidates = if self.monitor.compacts(row.served?.id) {
+                usize::MAX
             } else {
-                offset + 1
+                1
             };
             Some(
                 commits
-                    .overlapping(offset..end)
+                    .overlapping(offset..commits.end)
+                    .take(candidates)
                     .map(|(it, _)| it.size as i64)
                     .max()
                     .unwrap_or(0),

@@ -151,6 +151,7 @@ impl World {
         response: &Response,
     ) -> Verdict {
         self.check_known(arrival, response)?;
+        self.check_fence(arrival, response)?;
         match (&arrival.request, response) {
             (Request::Fetch(request), Response::Fetch(response)) => {
                 self.check_fetch(arrival, call, request, response)

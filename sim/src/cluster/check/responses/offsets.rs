@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use seedlog_core::api::*;
-use seedlog_core::batch::{ATTRIBUTE_LOG_APPEND_TIME, BatchHeader, parse_header};
+use seedlog_core::batch::{ATTRIBUTE_LOG_APPEND_TIME, BatchHeader, MirrorAppend, parse_header};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::log::Log;
@@ -91,6 +91,10 @@ impl World {
         };
         let id = served.id;
         let offset = response.base_offset;
+        // The response to a mirror's append has the end of the log.
+        if batch.is_some_and(|it| MirrorAppend::parse(it).is_some()) {
+            return self.monitor.acknowledged(id, offset);
+        }
         let identity = |it: &BatchHeader| (it.producer_id, it.base_sequence, it.record_count);
         let stored = self
             .header_at(id, offset)

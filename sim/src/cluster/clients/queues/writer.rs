@@ -74,7 +74,7 @@ impl Script for LetterWriter {
         };
         let writer = self.writer.get_or_insert_with(|| {
             let member_id = format!("{WRITER_PREFIX}{}-{}", self.group.len(), cx.call.number);
-            Writer::new(member_id, LIMITS, TIMEOUT_MS, cx.history.queues.knobs)
+            Writer::new(member_id, LIMITS, TIMEOUT_MS, cx.history.knobs)
         });
         writer.set_configs(cx.history.queues.dead_letter_configs.clone());
         self.unsent.extend(writer.poll(now(cx)));

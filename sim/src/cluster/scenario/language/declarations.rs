@@ -6,8 +6,8 @@ use crate::cluster::scenario::expect::{COMPARISONS, COUNTS, Expectation};
 use crate::cluster::scenario::line::{Line, TextError};
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
-    GroupPlan, HttpPlan, QUEUE_GROUPS, QueuesPlan, RETENTION_BYTES, RETENTION_MS, Setting,
-    TRANSACTION_GROUPS, TieringPlan, TopicPlan, TransactionsPlan, Workload,
+    GroupPlan, HttpPlan, MirrorPlan, QUEUE_GROUPS, QueuesPlan, RETENTION_BYTES, RETENTION_MS,
+    Setting, TRANSACTION_GROUPS, TieringPlan, TopicPlan, TransactionsPlan, Workload,
 };
 
 /// These bounds keep a run within the hundred clients that the world can distinguish.
@@ -154,12 +154,13 @@ pub fn feature(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
         http,
         queues,
         tiering,
+        mirror,
         ..
     } = &mut plan.workload;
     match choice(
         line,
         "feature",
-        &["transactions", "http", "queues", "tiering"],
+        &["transactions", "http", "queues", "tiering", "mirror"],
     )? {
         "transactions" if transactions.is_none() => {
             let plan = transactions.insert(TransactionsPlan::DEFAULT);
@@ -171,6 +172,9 @@ pub fn feature(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
         }
         "tiering" if tiering.is_none() => {
             settings(line, &mut tiering.insert(TieringPlan::DEFAULT).settings())
+        }
+        "mirror" if mirror.is_none() => {
+            settings(line, &mut mirror.insert(MirrorPlan::DEFAULT).settings())
         }
         name => Err(line.error(format!("with {name} is there twice"))),
     }

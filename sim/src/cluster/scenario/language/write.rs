@@ -6,7 +6,7 @@ use super::{faults, read, time};
 use crate::cluster::scenario::line::Line;
 use crate::cluster::scenario::plan::{Fault, Kind, Plan, Target, UNTIL_END};
 use crate::cluster::scenario::workload::{
-    HttpPlan, QueuesPlan, Setting, TieringPlan, TransactionsPlan, Workload,
+    HttpPlan, MirrorPlan, QueuesPlan, Setting, TieringPlan, TransactionsPlan, Workload,
 };
 
 /// Prints a plan in the form that it was read in. A seed's plan is a `.plan` with every key, unless it needs `sim 3`.
@@ -128,6 +128,10 @@ fn declarations(workload: &Workload) -> Vec<String> {
     if let Some(mut queues) = workload.queues {
         let mut defaults = QueuesPlan::DEFAULT;
         lines.push(feature("queues", &queues.settings(), &defaults.settings()));
+    }
+    if let Some(mut mirror) = workload.mirror {
+        let mut defaults = MirrorPlan::DEFAULT;
+        lines.push(feature("mirror", &mirror.settings(), &defaults.settings()));
     }
     if let Some(mut tiering) = workload.tiering {
         let mut defaults = TieringPlan::DEFAULT;

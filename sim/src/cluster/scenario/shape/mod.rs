@@ -2,6 +2,7 @@
 //! because protocols tend to break when a second fault strikes during the recovery from the first.
 
 mod http;
+mod mirror;
 mod queues;
 mod rare;
 mod tiering;
@@ -175,6 +176,9 @@ impl Plan {
         }
         if has_feature(seed, "tiering") {
             self.add_tiering(&mut Choices::new(seed, "cluster-tiering", 0));
+        }
+        if has_feature(seed, "mirror") {
+            self.add_mirror(&mut Choices::new(seed, "cluster-mirror", 0));
         }
     }
 
