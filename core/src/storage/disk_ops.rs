@@ -8,6 +8,7 @@ use crate::format::ring::Extent;
 use crate::format::ring_scan::Recovered;
 use crate::ids::{OpId, PartitionId};
 use crate::log::{ColdRead, Log};
+use crate::metadata::METADATA;
 use crate::turn::Turn;
 
 /// Identifies a write-behind or an orphan scan, so that a late completion of an earlier one is ignored.
@@ -134,11 +135,14 @@ impl DiskOps {
         })
     }
 
-    pub fn oldest_write_through(&self) -> Option<OpId> {
-        let found = self
-            .0
-            .iter()
-            .find(|(_, task)| matches!(task, DiskTask::WriteThrough(_)));
+    /// The oldest operation outside the journal that holds up an acknowledgement, or the metadata.
+    pub fn oldest_awaited(&self) -> Option<OpId> {
+        let found = self.0.iter().find(|(_, task)| match task {
+            DiskTask::WriteThrough(_) => true,
+            // A broker that waits for this scan learns of no leadership, so it never writes a block that could stall.
+            DiskTask::OrphanScan(job) => job.partition == METADATA,
+            _ => false,
+        });
         found.map(|(op, _)| *op)
     }
 }

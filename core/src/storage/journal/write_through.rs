@@ -146,9 +146,9 @@ impl Storage {
         is_listed
     }
 
-    /// Identifies the disk write that acknowledgements are waiting for. The number changes when that write completes.
+    /// Identifies the disk operation that the shard is waiting for. The number changes when that operation completes.
     pub fn writing(&self) -> Option<u64> {
-        let oldest = || self.ops.oldest_write_through().map(|op| !op.0);
+        let oldest = || self.ops.oldest_awaited().map(|op| !op.0);
         self.journal.writing().or_else(oldest)
     }
 }
