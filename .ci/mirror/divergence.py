@@ -45,6 +45,6 @@ def run(binary: str, folder: Path) -> None:
             write("sound", "later", "new")
             await_level(source.addresses, target.addr, "sound")
             verified = target.attempt("mirror", "verify", "*", "--from", source.addresses)
-            assert verified.returncode == 1 and "sound: 2 records are equal" in verified.stdout, verified
+            assert verified.returncode == 1 and "sound: equal in 2 records" in verified.stdout, verified
             assert "table: differs" in verified.stdout, verified
         held("a missed tombstone and a recreated topic each stop their topic, and no other")

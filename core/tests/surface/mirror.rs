@@ -245,6 +245,27 @@ fn compaction_and_lookups_cross_gaps_beyond_32_bits() {
 }
 
 #[test]
+fn a_compacted_copy_follows_its_sources_start_until_the_promotion() {
+    let mut mirror = Mirror::with(&COMPACTED);
+    assert_eq!(mirror.append(0, 9, &[batch(1, b"a", 1)]), Ok(9));
+    let trim = |mirror: &mut Mirror, offset| {
+        let request = DeleteRecordsRequest {
+            topics: vec![PerTopic::new(
+                named("t"),
+                vec![NewLogStart { index: 0, offset }],
+            )],
+            timeout_ms: 10_000,
+        };
+        ask!(mirror.broker, DeleteRecords, request).topics[0].partitions[0].error
+    };
+    assert_eq!(trim(&mut mirror, 5), ErrorCode::None);
+    mirror.promote();
+    mirror.broker.restart();
+    assert_eq!(trim(&mut mirror, 6), PolicyViolation);
+    assert_eq!(mirror.offset_at(-2), Ok(5));
+}
+
+#[test]
 fn malformed_records_under_a_valid_crc_halt_nothing() {
     let second = batch(1, b"a", 900);
     // Its record begins with a length of two bytes, the attributes, the timestamp and the offset.

@@ -93,6 +93,17 @@ pub(super) enum Part {
     Refused(ErrorCode, Option<String>),
 }
 
+impl Part {
+    pub fn has_records(&self) -> bool {
+        matches!(self, Part::Fetched(it) if it.bytes() > 0)
+    }
+}
+
+/// Whether Kafka has left all partitions out of a Fetch that exceeds its quota. It holds the connection's next request.
+pub fn is_throttled(response: &Response) -> bool {
+    matches!(response, Response::Fetch(it) if it.throttle_time_ms > 0 && it.topics.is_empty())
+}
+
 /// The results for one topic, each with its partition index.
 pub(super) type TopicParts = (TopicRef, Vec<(i32, Part)>);
 

@@ -22,6 +22,8 @@ const METADATA_PAUSE_MS: u64 = 100;
 /// The wait of a Fetch, and that of one which leaves out partitions that will soon want records.
 const FETCH_WAIT_MS: i32 = 500;
 const PARTIAL_FETCH_WAIT_MS: i32 = 10;
+/// The bytes of one partition in a comparison's Fetch. It needs only the last few records.
+const COMPARED_BYTES: usize = 64 << 10;
 /// Under a rate, one Fetch takes the bytes of this time.
 const BURST_MS: u64 = 250;
 
@@ -290,6 +292,10 @@ impl Copier {
             let leader = topic.slots[id.index as usize].leaders[read.side() as usize];
             let current_leader_epoch = leader.map_or(-1, |it| it.1);
             let topic = topic.on(read.side());
+            let partition_bytes = match read {
+                Read::Compared(..) => self.limits.partition_bytes.min(COMPARED_BYTES),
+                _ => self.limits.partition_bytes,
+            };
             match read {
                 Read::Offset(_, timestamp) => lookups.push((
                     topic,
@@ -305,7 +311,7 @@ impl Copier {
                         index,
                         current_leader_epoch,
                         fetch_offset,
-                        max_bytes: self.limits.partition_bytes as i32,
+                        max_bytes: partition_bytes as i32,
                         ..PartitionFetch::default()
                     },
                 )),
@@ -382,12 +388,17 @@ impl Copier {
                 slot.partition.generation == *generation
             })
         });
+        if result.as_ref().is_ok_and(calls::is_throttled) {
+            return;
+        }
         let split = result.map_err(|why| Trouble::Unanswered(side, why));
         let split =
             split.and_then(|it| calls::split(it).map_err(|it| Trouble::Refused(side, it, None)));
         let trouble = match split {
             Ok(topics) => {
                 let known = self.by_name_and_id(side);
+                let mut all = topics.iter().flat_map(|it| &it.1);
+                let has_records = all.any(|it| it.1.has_records());
                 for (topic, results) in topics {
                     let by_id = known.get(&(None, topic.id));
                     let id = by_id.or(known.get(&(Some(topic.name), Uuid::ZERO)));
@@ -397,7 +408,8 @@ impl Copier {
                             index: index as u32,
                         });
                         if let Some(id) = id.filter(|it| parts.remove(it).is_some()) {
-                            self.receive_part(now, side, id, part);
+                            let is_crowded = has_records && !part.has_records();
+                            self.receive_part(now, side, id, part, is_crowded);
                         }
                     }
                 }
@@ -421,7 +433,14 @@ impl Copier {
         known
     }
 
-    fn receive_part(&mut self, now: Instant, side: Side, id: PartitionId, part: Part) {
+    fn receive_part(
+        &mut self,
+        now: Instant,
+        side: Side,
+        id: PartitionId,
+        part: Part,
+        is_crowded: bool,
+    ) {
         let Some(topic) = self
             .topics
             .get_mut(&id.topic)
@@ -434,6 +453,7 @@ impl Copier {
         let rules = Rules {
             codecs,
             compacts,
+            is_crowded,
             knobs,
         };
         let outcome = match part {
@@ -442,11 +462,8 @@ impl Copier {
                 if fetched.bytes() > 0 {
                     slot.turns[side as usize] = self.turn;
                 }
-                if let Some(rate) = self
-                    .limits
-                    .bytes_per_second
-                    .filter(|_| side == Side::Source)
-                {
+                let rate = self.limits.bytes_per_second;
+                if let Some(rate) = rate.filter(|_| side == Side::Source) {
                     let nanos = fetched.bytes() as u128 * 1_000_000_000 / u128::from(rate.max(1));
                     let from = self.fetch_at.max(now.minus_millis(BURST_MS));
                     self.fetch_at = Instant(from.0 + nanos as u64);

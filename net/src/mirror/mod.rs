@@ -17,7 +17,7 @@ mod partition;
 mod tests;
 
 pub use batches::{Codecs, Unreadable};
-pub use calls::{Channel, Lane, append_request};
+pub use calls::{Channel, Lane, append_request, is_throttled};
 pub use comparison::{Comparison, Difference, Side};
 pub use copier::{Copier, Event, Limits, MirroredTopic, Stop};
 pub use partition::{Progress, Totals, Trouble};

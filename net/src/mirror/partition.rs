@@ -270,6 +270,7 @@ impl Partition {
         let read = match &mut self.state {
             State::Comparing(_, comparison) => match comparison.take(fetched, rules.codecs) {
                 Ok(true) => return self.compared(rules.compacts),
+                Ok(false) if rules.is_crowded => Ok(()),
                 Ok(false) => {
                     return Outcome::Failed(Trouble::Unserved(side, comparison.position()));
                 }
@@ -344,6 +345,8 @@ impl Partition {
 pub(super) struct Rules<'a> {
     pub codecs: Codecs,
     pub compacts: bool,
+    /// Whether other partitions of the response have records, and so may have left no room.
+    pub is_crowded: bool,
     pub knobs: &'a Knobs,
 }
 

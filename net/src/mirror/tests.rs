@@ -186,25 +186,52 @@ proptest! {
     }
 }
 
-/// Answers as two clusters would whose source has endless batches, and whose copy is empty. Appends get no response.
-fn respond(channel: Channel, request: Request) -> Option<Response> {
-    let topic = TopicRef {
+/// The topic of both sides.
+fn topic() -> TopicRef {
+    TopicRef {
         name: "t".into(),
         id: Uuid([1; 16]),
+    }
+}
+
+fn copier(partitions: u32, partition_bytes: usize, bytes_per_second: Option<u64>) -> Copier {
+    let limits = Limits {
+        partition_bytes,
+        request_bytes: 1 << 20,
+        bytes_per_second,
+        shorter_ms: 0,
     };
-    Some(match request {
-        Request::Metadata(_) => Response::Metadata(MetadataResponse {
-            topics: vec![TopicMetadata {
-                name: Some(topic.name),
-                id: topic.id,
-                partitions: vec![PartitionMetadata {
-                    leader: NodeId(1),
-                    ..Default::default()
-                }],
-                ..Default::default()
-            }],
+    let mut copier = Copier::new(limits, CODECS, Knobs::default());
+    copier.set_topics([MirroredTopic {
+        source: topic(),
+        target: topic(),
+        partitions,
+        compacts: false,
+    }]);
+    copier
+}
+
+fn metadata(partitions: i32) -> Response {
+    let partitions = (0..partitions).map(|index| PartitionMetadata {
+        index,
+        leader: NodeId(1),
+        ..Default::default()
+    });
+    Response::Metadata(MetadataResponse {
+        topics: vec![TopicMetadata {
+            name: Some(topic().name),
+            id: topic().id,
+            partitions: partitions.collect(),
             ..Default::default()
-        }),
+        }],
+        ..Default::default()
+    })
+}
+
+/// Answers as two clusters would whose source has endless batches, and whose copy is empty. Appends get no response.
+fn respond(channel: Channel, request: Request) -> Option<Response> {
+    Some(match request {
+        Request::Metadata(_) => metadata(1),
         Request::ListOffsets(_) => {
             let offset = [1 << 40, 0][channel.side as usize];
             let found = PartitionOffset {
@@ -212,7 +239,7 @@ fn respond(channel: Channel, request: Request) -> Option<Response> {
                 ..Default::default()
             };
             Response::ListOffsets(ListOffsetsResponse {
-                topics: vec![PerTopic::new(topic, vec![found])],
+                topics: vec![PerTopic::new(topic(), vec![found])],
                 ..Default::default()
             })
         }
@@ -221,7 +248,7 @@ fn respond(channel: Channel, request: Request) -> Option<Response> {
             large.value = Some(vec![0; 900].into());
             let records = fetched(vec![batch(&[large], 0)], 1 << 40);
             Response::Fetch(FetchResponse {
-                topics: vec![PerTopic::new(topic, vec![records])],
+                topics: vec![PerTopic::new(topic(), vec![records])],
                 ..Default::default()
             })
         }
@@ -231,23 +258,7 @@ fn respond(channel: Channel, request: Request) -> Option<Response> {
 
 /// Returns how many batches of about 1 kB the copier fetches in ten seconds.
 fn fetches(partition_bytes: usize, bytes_per_second: Option<u64>) -> usize {
-    let limits = Limits {
-        partition_bytes,
-        request_bytes: 1 << 20,
-        bytes_per_second,
-        shorter_ms: 0,
-    };
-    let named = TopicRef {
-        name: "t".into(),
-        id: Uuid([1; 16]),
-    };
-    let mut copier = Copier::new(limits, CODECS, Knobs::default());
-    copier.set_topics([MirroredTopic {
-        source: named.clone(),
-        target: named,
-        partitions: 1,
-        compacts: false,
-    }]);
+    let mut copier = copier(1, partition_bytes, bytes_per_second);
     let mut count = 0;
     for now in (0..1_000).map(|it| Instant(0).plus_millis(10 * it)) {
         for (channel, request) in copier.poll(now) {
@@ -265,4 +276,55 @@ fn a_rate_and_a_stalled_target_bound_the_fetches() {
     assert!(fetches(1 << 20, None) > 900);
     assert!((95..=106).contains(&fetches(1 << 20, Some(10_000))));
     assert_eq!(fetches(10_000, None), 11);
+}
+
+/// Answers for both sides of a complete copy, as a broker does that has room for one partition's records in a Fetch.
+fn respond_sparingly(request: Request, partitions: i32) -> Response {
+    match request {
+        Request::ListOffsets(it) => {
+            let found = |query: &PartitionOffsetQuery| PartitionOffset {
+                index: query.index,
+                offset: 1,
+                ..Default::default()
+            };
+            Response::ListOffsets(ListOffsetsResponse {
+                topics: vec![PerTopic::new(
+                    topic(),
+                    it.topics[0].partitions.iter().map(found).collect(),
+                )],
+                ..Default::default()
+            })
+        }
+        Request::Fetch(it) => {
+            let mut room = Some(batch(&[record(0, 1, None)], 0));
+            let each = it.topics[0].partitions.iter().map(|it| PartitionFetched {
+                index: it.index,
+                ..fetched(Vec::from_iter(room.take_if(|_| it.fetch_offset == 0)), 1)
+            });
+            Response::Fetch(FetchResponse {
+                topics: vec![PerTopic::new(topic(), each.collect())],
+                ..Default::default()
+            })
+        }
+        _ => metadata(partitions),
+    }
+}
+
+#[test]
+fn neither_a_full_response_nor_a_quota_restarts_a_comparison() {
+    let (mut copier, now) = (copier(20, 1 << 20, None), Instant(0));
+    for turn in 0..200 {
+        for (channel, request) in copier.poll(now) {
+            let response = match request {
+                Request::Fetch(_) if turn % 3 == 0 => Response::Fetch(FetchResponse {
+                    throttle_time_ms: 1,
+                    ..Default::default()
+                }),
+                request => respond_sparingly(request, 20),
+            };
+            copier.receive(now, channel, Ok(response));
+        }
+    }
+    let ends = copier.progress(topic().id).map(|it| it.end);
+    assert_eq!(Vec::from_iter(ends), [Some(1); 20]);
 }

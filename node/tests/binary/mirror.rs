@@ -131,10 +131,7 @@ fn a_topic_moves_with_its_offsets_configs_and_groups() {
     ] {
         assert!(described.contains(wanted), "{described}");
     }
-    assert_eq!(
-        printed(&pair.tried("verify t")),
-        "t: 34 records are equal\n"
-    );
+    assert_eq!(printed(&pair.tried("verify t")), "t: equal in 34 records\n");
     pair.site.write("line", "x\n");
     let line = File::open(pair.site.0.join("line")).expect("a file");
     let refusal = failed(&output_of(
@@ -171,7 +168,7 @@ fn a_dry_run_lists_all_and_changes_nothing() {
     run(&pair.source, "consume t --group g -n 5");
     let before = run(&pair.target, "topic ls");
     let out = pair.tried("run * absent --exclude left-* --dry-run");
-    assert!(failed(&out).contains("refused: 2"));
+    assert!(failed(&out).contains("refuse 2 of"));
     let listed = String::from_utf8_lossy(&out.stdout);
     let beginnings = [
         "refuse  topic absent: the source has none",
@@ -188,7 +185,7 @@ fn a_dry_run_lists_all_and_changes_nothing() {
         String::from_utf8_lossy(&out.stdout).contains("retention.ms"),
         "{out:?}"
     );
-    assert!(failed(&out).contains("refused: 1"));
+    assert!(failed(&out).contains("refuse 1 of"));
     assert_eq!(run(&pair.target, "topic ls"), before);
 }
 
@@ -246,6 +243,90 @@ fn a_recreated_source_stops_its_topic_for_good_and_a_new_copy_replaces_it() {
 }
 
 #[test]
+fn a_purge_and_a_new_policy_reach_a_compacted_copy_and_stop_nothing() {
+    let pair = Pair::new("mirror-policy");
+    let (source, flags) = (&pair.source, "t --config min.compaction.lag.ms=86400000");
+    let mirror = pair.mirror(flags);
+    pair.await_copy("t");
+    run(
+        source,
+        "topic alter t -c cleanup.policy=compact -c max.compaction.lag.ms=1",
+    );
+    pair.says("max.compaction.lag.ms");
+    until(|| records(source, "t"), |it| it.lines().count() == 7);
+    drop(mirror);
+    run(source, "topic alter t -c cleanup.policy=delete");
+    let _mirror = pair.mirror(flags);
+    pair.says("caught up");
+    printed(&pair.tried("verify t"));
+    run(source, "topic trim t --to end --execute");
+    run(source, "topic alter t -c cleanup.policy=compact");
+    printed(&pair.tried("promote t"));
+    assert_eq!(records(&pair.target, "t"), "");
+}
+
+#[test]
+fn changes_of_a_copy_by_hand_are_named() {
+    let pair = Pair::new("mirror-by-hand");
+    run(&pair.source, "topic create __own");
+    let mirror = pair.mirror("t __own");
+    pair.await_copy("t");
+    run(&pair.target, "topic trim t --to 2 --execute");
+    assert!(printed(&pair.tried("verify t")).contains("has deleted 4 offsets"));
+    run(&pair.target, "topic alter t --partitions 3");
+    pair.says("more partitions than the source");
+    drop(mirror);
+    assert!(failed(&pair.tried("promote t")).contains("more partitions"));
+    run(
+        &pair.source,
+        "topic alter t --partitions 3 -c retention.ms=-1",
+    );
+    let out = pair.tried("promote *");
+    assert_eq!(printed(&out), "topic t: promoted\n");
+    let warnings = String::from_utf8_lossy(&out.stderr);
+    for wanted in [
+        "__own stays a mirror",
+        "set retention.ms=-1",
+        "has deleted 4 offsets",
+    ] {
+        assert!(warnings.contains(wanted), "{warnings}");
+    }
+    assert!(printed(&pair.tried("run t --dry-run")).contains("it is promoted"));
+}
+
+#[test]
+fn another_cluster_at_the_sources_address_stops_nothing() {
+    let mut pair = Pair::new("mirror-other");
+    let _mirror = pair.mirror("t");
+    pair.await_copy("t");
+    let address = pair.source.address.clone();
+    let start = |name: &str, id: &str| {
+        let mut command = seedlog();
+        command.args([
+            "start",
+            "--listen",
+            &address,
+            "--journal-initial-bytes",
+            "131072",
+        ]);
+        started(
+            command
+                .args(id.split_whitespace())
+                .arg("--data")
+                .arg(pair.site.0.join(name)),
+        )
+    };
+    stop(&mut pair.source, "-TERM");
+    let other = start("other", "--cluster-id other --format-if-empty");
+    run(&other, "topic create t --partitions 2");
+    wait_for_output(&pair.target, "mirror status", "answers in place of");
+    drop(other);
+    pair.source = start("source", "");
+    write(&pair.source, "t", 20..30);
+    pair.await_copy("t");
+}
+
+#[test]
 fn a_promotion_waits_for_the_sources_consumers_and_transactions() {
     let pair = Pair::new("mirror-busy");
     let _mirror = pair.mirror("t");
@@ -280,11 +361,13 @@ fn a_forced_promotion_needs_no_source_and_may_skip_offsets() {
     cannot_reach_source(&pair.tried("promote t"), "refused");
     let promoted = run(&pair.target, "mirror promote t --force --skip 1000 -o json");
     let end = |it: &str| serde_json::from_str::<Value>(it).ok()?["end"].as_i64();
-    assert_eq!(promoted.lines().map(end).sum::<Option<i64>>(), Some(2_020));
+    assert_eq!(promoted.lines().map(end).sum::<Option<i64>>(), Some(20));
     assert_eq!(records(&pair.target, "t"), copied);
     write(&pair.target, "t", 0..1);
     let next = run(&pair.target, "consume t --from 1000 --until-end");
     assert_eq!(next, "0\n");
+    let late = failed(&tried(&pair.target, "mirror promote t --force --skip 1"));
+    assert!(late.contains("cannot skip"), "{late}");
 }
 
 #[test]
@@ -307,6 +390,10 @@ fn both_sides_may_need_tls_and_a_login_and_acls_follow() {
     on(&source, "acl add --allow app-1 --cluster --operation alter");
     on(&source, "acl add --allow other --topic t --operation read");
     on(&target, "acl add --allow app-2 --topic t --operation write");
+    on(
+        &target,
+        "acl add --allow app-mirror --topic t --cluster --operation all",
+    );
     let command = |flags: &str| {
         let mut command = seedlog();
         command.args(words(&format!(
@@ -324,8 +411,8 @@ fn both_sides_may_need_tls_and_a_login_and_acls_follow() {
     says(&site, "ACLs: added");
     assert_eq!(on(&target, "consume t --until-end"), "kept\n");
     let acls = on(&target, "acl ls");
-    let is_copied = acls.lines().count() == 1 && acls.contains("app-1") && acls.contains("READ");
-    assert!(is_copied, "{acls}");
+    let counts = ["app-1", "READ", "app-mirror", "\n"].map(|it| acls.matches(it).count());
+    assert_eq!(counts, [1, 1, 2, 3], "{acls}");
 }
 
 #[test]
@@ -338,6 +425,9 @@ fn mistakes_are_named() {
     let out = pair.tried("verify t");
     assert!(String::from_utf8_lossy(&out.stdout).contains("the target has no copy"));
     failed(&out);
+    run(&pair.target, "topic create t");
+    assert!(failed(&pair.tried("promote t")).contains("an ordinary topic"));
+    failed(&pair.tried("verify t"));
     run(&pair.target, "cluster downgrade --to 8");
     assert!(failed(&pair.tried("run t")).contains("seedlog cluster upgrade"));
 }

@@ -57,7 +57,10 @@ impl Requests {
             offset => offset,
         };
         let beyond = target > high_watermark && !planted!(turn, DeleteBeyondHighWatermark);
-        let (start, error) = if log.config().compacts && log.config().keeps_all {
+        // The source of a mirror may have been trimmed under another policy.
+        let is_refused =
+            log.config().compacts && log.config().keeps_all && !turn.image.is_mirror(id);
+        let (start, error) = if is_refused {
             (-1, ErrorCode::PolicyViolation)
         } else if replica.leader_epoch() < 0 || replica.may_be_behind() {
             (-1, ErrorCode::NotLeaderOrFollower)

@@ -1,8 +1,10 @@
 //! Makes the ACLs of some principals equal to the source's.
 
+use std::collections::BTreeSet;
+
 use seedlog_client::access::{acl_row, acls, create_acls, delete_acls};
 use seedlog_client::error::ClientError;
-use seedlog_core::api::{AclBinding, AclFilter, AclPermission, AclResourceType};
+use seedlog_core::api::{AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType};
 
 use super::cluster::Cluster;
 use crate::topic::names::fits;
@@ -54,8 +56,8 @@ impl AclChange {
 
 /// Returns the changes, with those first that take rights away. Nobody thus gets a right that neither side gives.
 ///
-/// ACLs on the cluster stay as they are: with CLUSTER_ACTION, a principal could write to mirror topics. So do those of
-/// the mirror's own user, which would lock itself out.
+/// ACLs on the cluster stay as they are: with CLUSTER_ACTION, a principal could write to mirror topics. So do all ACLs
+/// of the principals that have this right, or the mirror would lock itself out.
 pub fn changes(
     source: &mut Cluster,
     target: &mut Cluster,
@@ -64,20 +66,21 @@ pub fn changes(
     if principals.is_empty() {
         return Ok(Vec::new());
     }
-    let own = target
-        .brokers
-        .security
-        .login
-        .as_ref()
-        .map(|it| format!("User:{}", it.user));
-    let is_copied = |it: &AclBinding| {
-        it.resource_type != AclResourceType::Cluster.code()
-            && own.as_ref() != Some(&it.principal)
-            && principals
-                .iter()
-                .any(|pattern| fits(pattern, &it.principal))
-    };
     let (theirs, ours) = (source.with(acls)?, target.with(acls)?);
+    let is_on_cluster = |it: &AclBinding| it.resource_type == AclResourceType::Cluster.code();
+    let operations = [AclOperation::ClusterAction, AclOperation::All].map(AclOperation::code);
+    let mirrors = ours.iter().filter(|it| {
+        is_on_cluster(it)
+            && it.permission_type == AclPermission::Allow.code()
+            && operations.contains(&it.operation)
+    });
+    let mirrors = BTreeSet::from_iter(mirrors.map(|it| &it.principal));
+    let is_copied = |it: &AclBinding| {
+        let is_selected = principals
+            .iter()
+            .any(|pattern| fits(pattern, &it.principal));
+        is_selected && !is_on_cluster(it) && !mirrors.contains(&it.principal)
+    };
     let mut changes = Vec::new();
     for (is_creation, from, other) in [(true, &theirs, &ours), (false, &ours, &theirs)] {
         let missing = from

@@ -3,16 +3,18 @@
 //! Nothing here retries. A partition without a leader is left out of a result, so that it delays no other.
 
 use std::collections::BTreeMap;
+use std::thread::sleep;
+use std::time::Duration;
 
 use seedlog_client::cluster::CHUNK_SIZE;
-use seedlog_client::error::{ClientError, check_code};
+use seedlog_client::error::{ClientError, ClientErrorKind, check_code};
 use seedlog_client::response;
 use seedlog_client::routing::{Client, join_host_port};
 use seedlog_client::security::Security;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_core::image::{FEATURE, MIRROR_SINCE};
+use seedlog_core::image::{FEATURE, MIRROR_SINCE, OFFSETS_TOPIC};
 use seedlog_net::consumer::{
     Isolation, Offsets, TopicPartition, list_offsets_request, metadata_request,
 };
@@ -23,18 +25,28 @@ use crate::error::CommandError;
 use crate::target::Target;
 
 pub const TIMEOUT_MS: i32 = 15_000;
+const THROTTLE_MS_MAX: i32 = 30_000;
 
 /// Where a cluster's brokers are, and how to log in.
 #[derive(Clone, Debug)]
 pub struct Brokers {
     bootstrap: String,
     pub security: Security,
+    /// The id of the cluster that has answered first.
+    pub id: Option<String>,
     /// It stays empty until the metadata lists more than one broker. A single one may be behind a tunnel.
     addresses: BTreeMap<NodeId, String>,
 }
 
 impl Brokers {
-    pub fn learn(&mut self, metadata: &MetadataResponse) {
+    /// Fails for another cluster's metadata. A name that points elsewhere must not pass for a source that has diverged.
+    pub fn learn(&mut self, metadata: &MetadataResponse) -> Result<(), ClientError> {
+        let found = metadata.cluster_id.clone().unwrap_or_default();
+        let id = self.id.get_or_insert_with(|| found.clone());
+        if *id != found {
+            let why = format!("the cluster {found} answers in place of {id}");
+            return Err(ClientErrorKind::Malformed(why).into());
+        }
         if metadata.brokers.len() > usize::from(self.addresses.is_empty()) {
             let address =
                 |it: &Endpoint| join_host_port(it.host.as_deref().unwrap_or_default(), it.port);
@@ -44,6 +56,7 @@ impl Brokers {
                 .map(|it| (it.node, address(it)))
                 .collect();
         }
+        Ok(())
     }
 
     /// The address of this broker, or else all addresses.
@@ -53,6 +66,15 @@ impl Brokers {
         self.addresses
             .get(&node)
             .map_or_else(|| all.collect(), |it| vec![it.clone()])
+    }
+}
+
+/// Waits for the time that a quota imposes on a Fetch. A request that Kafka holds for that long could time out.
+pub fn await_quota(response: &Response) {
+    if let Response::Fetch(it) = response {
+        sleep(Duration::from_millis(
+            it.throttle_time_ms.clamp(0, THROTTLE_MS_MAX) as u64,
+        ));
     }
 }
 
@@ -67,6 +89,8 @@ pub struct Cluster {
     pub id: String,
     pub nodes: Vec<NodeId>,
     pub topics: BTreeMap<String, TopicMetadata>,
+    /// Whether it shows `__consumer_offsets`, which the first lookup of a group's coordinator creates.
+    pub has_groups: bool,
 }
 
 impl Cluster {
@@ -78,6 +102,7 @@ impl Cluster {
             id: String::new(),
             nodes: Vec::new(),
             topics: BTreeMap::new(),
+            has_groups: false,
         }
     }
 
@@ -85,6 +110,7 @@ impl Cluster {
         let mut cluster = Cluster::new(Brokers {
             bootstrap: bootstrap.into(),
             security,
+            id: None,
             addresses: BTreeMap::new(),
         });
         cluster.refresh().map(|()| cluster)
@@ -150,9 +176,12 @@ impl Cluster {
             ..metadata_request(None)
         });
         let metadata = response!(Metadata, self.with(|it| it.call_with_reconnect(&request))?);
-        self.brokers.learn(&metadata);
+        self.brokers
+            .learn(&metadata)
+            .inspect_err(|_| self.client = None)?;
         self.id = metadata.cluster_id.unwrap_or_default();
         self.nodes = Vec::from_iter(metadata.brokers.iter().map(|it| it.node));
+        self.has_groups = metadata.topics.iter().any(|it| it.name() == OFFSETS_TOPIC);
         let topics = metadata.topics.into_iter().filter(|it| !it.is_internal);
         self.topics = topics.map(|it| (it.name().into(), it)).collect();
         Ok(())

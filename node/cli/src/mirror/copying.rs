@@ -11,15 +11,17 @@ use seedlog_client::clock::now;
 use seedlog_client::connection::{BrokerConnection, LIVENESS_TIMEOUT, with_port};
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::records::READ_LIMITS;
-use seedlog_client::security::Security;
-use seedlog_core::api::{Request, Response};
+use seedlog_client::response;
+use seedlog_core::api::table::ApiRequest;
+use seedlog_core::api::{MetadataRequest, Request, Response};
 use seedlog_core::batch::Compression;
 use seedlog_core::ids::NodeId;
 use seedlog_core::planted::Knobs;
 use seedlog_core::work::compress;
+use seedlog_net::consumer::metadata_request;
 use seedlog_net::mirror::{Channel, Codecs, Copier, Limits};
 
-use super::cluster::Brokers;
+use super::cluster::{Brokers, await_quota};
 
 pub const CODECS: Codecs = Codecs {
     decompress: READ_LIMITS.decompress,
@@ -29,6 +31,8 @@ pub const CODECS: Codecs = Codecs {
 const TICK: Duration = Duration::from_millis(20);
 /// A connection and its thread end after this time without a request.
 const IDLE: Duration = Duration::from_secs(60);
+/// Before this version of Metadata (Kafka 2.4), its leader epochs are stale during a reassignment.
+const RELIABLE_EPOCHS_SINCE: i16 = 9;
 
 /// A request, and the addresses to try.
 type Call = (Vec<String>, Request);
@@ -68,8 +72,9 @@ impl Copying {
             let first = answered.recv_timeout(TICK).ok();
             let mut copier = self.lock();
             for (channel, result) in first.into_iter().chain(answered.try_iter()) {
+                // Its connection has been checked.
                 if let Ok(Response::Metadata(metadata)) = &result {
-                    brokers[channel.side as usize].learn(metadata);
+                    _ = brokers[channel.side as usize].learn(metadata);
                 }
                 copier.receive(now(), channel, result);
             }
@@ -78,7 +83,7 @@ impl Copying {
                 let brokers = &brokers[to.side as usize];
                 let calls = match connections.remove(&to) {
                     Some((calls, _)) => Ok(calls),
-                    None => connect(to, brokers.security.clone(), answers.clone()),
+                    None => connect(to, brokers.clone(), answers.clone()),
                 };
                 match calls {
                     Ok(calls) => {
@@ -94,14 +99,14 @@ impl Copying {
     }
 }
 
-fn connect(to: Channel, security: Security, answers: Sender<Answer>) -> io::Result<Sender<Call>> {
+fn connect(to: Channel, mut brokers: Brokers, answers: Sender<Answer>) -> io::Result<Sender<Call>> {
     let (calls, called) = channel();
     let thread = thread::Builder::new().name(format!("{} {}", to.side, to.node.0));
-    thread.spawn(move || serve(to, &security, &called, &answers))?;
+    thread.spawn(move || serve(to, &mut brokers, &called, &answers))?;
     Ok(calls)
 }
 
-fn serve(to: Channel, security: &Security, calls: &Receiver<Call>, answers: &Sender<Answer>) {
+fn serve(to: Channel, brokers: &mut Brokers, calls: &Receiver<Call>, answers: &Sender<Answer>) {
     let mut connection = None::<BrokerConnection>;
     for (turn, (mut addresses, request)) in calls.iter().enumerate() {
         // A broker that is cut off from its cluster would give the same old metadata for ever.
@@ -114,26 +119,47 @@ fn serve(to: Channel, security: &Security, calls: &Receiver<Call>, answers: &Sen
         });
         let first = (turn / 8) % addresses.len();
         addresses.rotate_left(first);
-        let result = call(&mut connection, &addresses, security, &request);
+        let result = call(&mut connection, &addresses, brokers, request);
+        result.iter().for_each(await_quota);
         _ = answers.send((to, result.map_err(|it| it.to_string())));
+    }
+}
+
+/// Connects to a broker of the right cluster.
+fn open(address: &str, brokers: &mut Brokers) -> Result<BrokerConnection, ClientError> {
+    let mut connection = BrokerConnection::connect(address, LIVENESS_TIMEOUT, &brokers.security)?;
+    let request = Request::Metadata(metadata_request([]));
+    brokers.learn(&response!(Metadata, connection.call(&request)?))?;
+    Ok(connection)
+}
+
+fn forget_epochs(request: &mut Request) {
+    match request {
+        Request::Fetch(it) => (it.topics.iter_mut().flat_map(|it| &mut it.partitions))
+            .for_each(|it| it.current_leader_epoch = -1),
+        Request::ListOffsets(it) => (it.topics.iter_mut().flat_map(|it| &mut it.partitions))
+            .for_each(|it| it.current_leader_epoch = -1),
+        _ => {}
     }
 }
 
 fn call(
     kept: &mut Option<BrokerConnection>,
     addresses: &[String],
-    security: &Security,
-    request: &Request,
+    brokers: &mut Brokers,
+    mut request: Request,
 ) -> Result<Response, ClientError> {
     let mut connection = kept
         .take()
         .ok_or(ClientError::from(ClientErrorKind::NoBroker));
     for address in addresses {
-        connection =
-            connection.or_else(|_| BrokerConnection::connect(address, LIVENESS_TIMEOUT, security));
+        connection = connection.or_else(|_| open(address, brokers));
     }
     let mut connection = connection?;
-    let response = connection.call(request)?;
+    if connection.version_of(MetadataRequest::API.key) < RELIABLE_EPOCHS_SINCE {
+        forget_epochs(&mut request);
+    }
+    let response = connection.call(&request)?;
     *kept = Some(connection);
     Ok(response)
 }

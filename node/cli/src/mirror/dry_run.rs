@@ -1,21 +1,26 @@
 //! `seedlog mirror run --dry-run`: lists what would be copied, changed or refused. The target validates each change.
 
+use std::io::stdout;
+
+use seedlog_client::error::with_retries;
 use seedlog_net::consumer::{EARLIEST, Isolation, LATEST, Offsets};
 use seedlog_net::mirror::Stop;
 use serde_json::json;
 
 use super::cluster::Cluster;
-use super::flags::Run;
+use super::flags::{Run, UNMATCHED};
 use super::groups::{self, Listed};
-use super::topics::{Change, Standing, standings};
+use super::progress::{self, Summaries, summaries};
+use super::topics::{Change, ORDINARY, SURPLUS, Standing, standings};
 use super::{acls, configs};
 use crate::error::CommandError;
-use crate::output::Output;
+use crate::output::{Output, counted};
 use crate::target::Target;
 
 struct Lines {
     output: Output,
     refused: usize,
+    reported: Summaries,
 }
 
 impl Lines {
@@ -56,15 +61,16 @@ impl Lines {
             Standing::New(creation) => {
                 return self.validate(target, name, std::slice::from_ref(creation));
             }
+            Standing::Mirrored(copy) if copy.has_surplus => ("refuse", SURPLUS.into()),
             Standing::Mirrored(copy) => {
                 return self.validate(target, name, &copy.changes).map(|_| true);
             }
             Standing::Recreated(_) => ("refuse", Stop::Recreated.to_string()),
             Standing::Orphaned(_) => ("skip", "the source has no such topic".into()),
-            Standing::Ordinary => (
-                "refuse",
-                "the target has an ordinary topic of that name".into(),
-            ),
+            Standing::Ordinary if self.reported.contains_key(name) => {
+                ("skip", "it is promoted".into())
+            }
+            Standing::Ordinary => ("refuse", ORDINARY.into()),
             Standing::Refused(why) => ("refuse", why.clone()),
         };
         self.print(action, &format!("topic {name}"), &why)
@@ -86,7 +92,7 @@ fn backlog(source: &mut Cluster, target: &mut Cluster, name: &String) -> String 
         Some((ends.get(&it)? - from).max(0))
     });
     match each.sum::<Option<i64>>() {
-        Some(offsets) => format!("{offsets} offsets"),
+        Some(offsets) => counted(offsets, "offset", stdout()),
         None => "not all leaders have told their offsets".into(),
     }
 }
@@ -98,13 +104,18 @@ pub fn dry_run(flags: &Run, target: &Target, output: Output) -> Result<(), Comma
         flags.source.from_command_config.as_ref(),
     )?;
     let mut all = standings(&mut source, &mut target, &flags.topics, &flags.config)?;
-    let mut lines = Lines { output, refused: 0 };
+    let reported = if target.has_groups {
+        summaries(&with_retries(|| progress::read(&mut target))?)
+    } else {
+        Summaries::new()
+    };
+    let mut lines = Lines {
+        output,
+        refused: 0,
+        reported,
+    };
     if let Some(word) = flags.topics.unmatched(all.keys()) {
-        lines.print(
-            "refuse",
-            &format!("topic {word}"),
-            "the source has none, or the mirror's user may not see it",
-        )?;
+        lines.print("refuse", &format!("topic {word}"), UNMATCHED)?;
     }
     for (name, standing) in std::mem::take(&mut all) {
         if lines.print_standing(&mut target, &name, &standing)? {
@@ -119,7 +130,10 @@ pub fn dry_run(flags: &Run, target: &Target, output: Output) -> Result<(), Comma
         lines.print(
             "copy",
             &subject,
-            &format!("its offsets in {} partitions", group.commits.len()),
+            &format!(
+                "its offsets in {}",
+                counted(group.commits.len(), "partition", stdout())
+            ),
         )?;
         match group
             .is_share
@@ -145,6 +159,8 @@ pub fn dry_run(flags: &Run, target: &Target, output: Output) -> Result<(), Comma
     }
     match lines.refused {
         0 => Ok(()),
-        count => Err(CommandError::failed(format!("refused: {count}"))),
+        count => Err(CommandError::failed(format!(
+            "the mirror would refuse {count} of these"
+        ))),
     }
 }

@@ -16,6 +16,10 @@ use crate::topic::names::{fits, is_pattern};
 /// The group whose commits hold the progress. It is never copied.
 pub const GROUP: &str = MIRROR_MEMBER_ID;
 
+/// Why a name or a pattern may select nothing.
+pub const UNMATCHED: &str =
+    "the source has none, or it is excluded, internal, or hidden from the mirror's user";
+
 /// The value of `--from`.
 #[derive(Clone, Debug)]
 pub struct Source {

@@ -318,13 +318,13 @@ pub fn copy_configs(
 /// The source's offsets of one group that the mirror is done with, each with the id of its copy.
 type Seen = BTreeMap<TopicPartition, (Uuid, Committed)>;
 
-/// Decides which of the source's offsets to commit, cut to the copies' `ends`. An offset is lowered only if it has
-/// `changed` on the source, because the group's consumers may have moved to the target first.
+/// Decides which of the source's offsets to commit, cut to the copies' `ends`. The group's consumers may have moved to the
+/// target first. So an offset is lowered only if it has not passed the source's value from `before`.
 fn due(
     source: &Commits,
     target: &Commits,
     ends: &Offsets,
-    changed: impl Fn(&TopicPartition) -> bool,
+    before: impl Fn(&TopicPartition) -> Option<i64>,
     is_refresh: bool,
 ) -> Commits {
     let each = source.iter().filter_map(|(partition, committed)| {
@@ -335,7 +335,7 @@ fn due(
         };
         let is_due = match target.get(partition) {
             Some(current) if *current == wanted => is_refresh,
-            Some(current) => current.offset <= offset || changed(partition),
+            Some(current) => Some(current.offset) <= before(partition).max(Some(offset)),
             None => true,
         };
         is_due.then(|| (partition.clone(), wanted))
@@ -367,7 +367,11 @@ impl OffsetCopier {
         if !is_refresh && now.iter().all(|(it, value)| was(it) == Some(value)) {
             return Ok(());
         }
-        let changed = |it: &TopicPartition| was(it).is_some_and(|old| now.get(it) != Some(old));
+        let changed = |it: &TopicPartition| {
+            was(it)
+                .filter(|old| now.get(it) != Some(old))
+                .map(|it| it.1.offset)
+        };
         let mut there = TargetGroup::find(target, &group.id, group.is_share)?;
         // A queue's start does not expire, and a reset would forget the records that are done above it.
         let commits = due(
@@ -404,6 +408,21 @@ impl OffsetCopier {
     }
 }
 
+/// Moves the start of each queue without lag to its end. Kafka reports a start that trails the last acknowledgements.
+pub fn skip_done(
+    source: &mut Cluster,
+    group: &mut Group,
+    ends: &Offsets,
+) -> Result<(), ClientError> {
+    let all = source.with(|it| queues::queues(it, std::slice::from_ref(&group.id), true))?;
+    for (partition, _) in all.values().flatten().filter(|it| it.1.lag == 0) {
+        if let Some((start, end)) = group.commits.get_mut(partition).zip(ends.get(partition)) {
+            start.offset = *end;
+        }
+    }
+    Ok(())
+}
+
 /// Raises the target's offsets to the source's. Returns the partitions in which the target is ahead.
 pub fn raise(
     target: &mut Cluster,
@@ -414,7 +433,7 @@ pub fn raise(
     let mut there = TargetGroup::find(target, &group.id, group.is_share)?;
     let current = there.commits()?;
     there.commit(
-        &due(&group.commits, &current, ends, |_| false, false),
+        &due(&group.commits, &current, ends, |_| None, false),
         is_fenced,
     )?;
     let ahead = group
@@ -428,7 +447,7 @@ pub fn raise(
 mod tests {
     use super::*;
 
-    fn due_offset(source: i64, target: Option<i64>, end: i64, is_changed: bool) -> Option<i64> {
+    fn due_offset(source: i64, target: Option<i64>, end: i64, before: Option<i64>) -> Option<i64> {
         let partition = TopicPartition::new("t", 0);
         let commits = |offset: Option<i64>| {
             Commits::from_iter(offset.map(|offset| {
@@ -446,7 +465,7 @@ mod tests {
             &commits(Some(source)),
             &commits(target),
             &ends,
-            |_| is_changed,
+            |_| before,
             false,
         );
         due.get(&partition).map(|it| it.offset)
@@ -454,14 +473,15 @@ mod tests {
 
     #[test]
     fn no_offset_passes_the_end_of_its_copy() {
-        assert_eq!(due_offset(9, None, 20, false), Some(9));
-        assert_eq!(due_offset(9, Some(2), 5, false), Some(5));
-        assert_eq!(due_offset(9, Some(5), 5, true), None);
+        assert_eq!(due_offset(9, None, 20, None), Some(9));
+        assert_eq!(due_offset(9, Some(2), 5, None), Some(5));
+        assert_eq!(due_offset(9, Some(5), 5, Some(7)), None);
     }
 
     #[test]
-    fn only_a_change_on_the_source_lowers_an_offset() {
-        assert_eq!(due_offset(9, Some(12), 20, false), None);
-        assert_eq!(due_offset(9, Some(12), 20, true), Some(9));
+    fn only_a_rewind_on_the_source_lowers_an_offset() {
+        assert_eq!(due_offset(9, Some(12), 20, None), None);
+        assert_eq!(due_offset(9, Some(12), 20, Some(12)), Some(9));
+        assert_eq!(due_offset(9, Some(12), 20, Some(8)), None);
     }
 }

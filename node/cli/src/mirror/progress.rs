@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog_client::error::ClientError;
 use seedlog_net::consumer::TopicPartition;
+use seedlog_net::mirror::MirroredTopic;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::Cluster;
@@ -27,6 +28,9 @@ pub struct Progress {
     /// The copy has all that the source had committed at this time.
     pub copied_ms: Option<i64>,
     pub written_ms: i64,
+    /// Whether either side has ever been compacted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub compacted: bool,
     /// Why the topic has stopped for good.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
@@ -89,6 +93,7 @@ pub struct Summary {
     /// The oldest of the partitions' times.
     pub copied_ms: Option<i64>,
     pub written_ms: i64,
+    pub compacted: bool,
     pub stopped: Option<String>,
     /// The partitions that do not advance, each with its reason.
     pub troubles: Vec<(i32, String)>,
@@ -107,6 +112,7 @@ pub fn summaries(all: &Progresses) -> Summaries {
                 lag: each().filter_map(Progress::lag).reduce(i64::saturating_add),
                 copied_ms: each().map(|it| it.copied_ms).min().flatten(),
                 written_ms: each().map(|it| it.written_ms).max().unwrap_or(0),
+                compacted: each().any(|it| it.compacted),
                 stopped: each().find_map(|it| it.stopped.clone()),
                 troubles: Vec::from_iter(
                     run.iter()
@@ -119,6 +125,14 @@ pub fn summaries(all: &Progresses) -> Summaries {
 }
 
 impl Summary {
+    /// Adds what the topic's configs do not tell: after a change of its policy, each side keeps its own gaps.
+    pub fn complete(&self, topic: &MirroredTopic) -> MirroredTopic {
+        MirroredTopic {
+            compacts: topic.compacts || self.compacted,
+            ..topic.clone()
+        }
+    }
+
     pub fn trouble(&self) -> Option<String> {
         let (index, why) = self.troubles.first()?;
         Some(match self.troubles.len() - 1 {

@@ -1,9 +1,12 @@
 //! `seedlog mirror promote`: deletes the marks of mirror topics, after a last complete copy unless it is forced.
 
 use std::collections::BTreeSet;
+use std::io::stdout;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use seedlog_base::logging::escape;
+use seedlog_base::logging::writer::report_error;
 use seedlog_client::clock::now_ms;
 use seedlog_client::cluster::CHUNK_SIZE;
 use seedlog_client::error::{ClientError, check_response, with_retries};
@@ -18,15 +21,17 @@ use seedlog_net::mirror::{MirroredTopic, Stop, append_request};
 use serde_json::json;
 
 use super::cluster::Cluster;
-use super::flags::{Groups, Promote};
+use super::flags::{Groups, Promote, Topics};
 use super::groups::{self, Group, Listed};
 use super::progress::{self, Progress, Summaries, summaries, with_advice};
+use super::round::Round;
 use super::status::{Mirrors, ago};
-use super::topics::{Standing, Standings, marks, standings};
-use super::verify::{compare, may_lack_tombstone};
+use super::topics::{Change, ORDINARY, SURPLUS, Standing, Standings, marks, standings};
+use super::verify::{compare, may_lack_tombstone, trimmed_in_words};
 use crate::error::CommandError;
-use crate::output::{Output, bar_of, or_dash};
+use crate::output::{Output, bar_of, counted, or_dash};
 use crate::target::Target;
+use crate::topic::names::fits;
 
 /// No end of the source may move for this long.
 const QUIET: Duration = Duration::from_secs(5);
@@ -43,31 +48,17 @@ pub fn promote(flags: &Promote, target: &Target, output: Output) -> Result<(), C
             "no topic of the target fits {word}"
         )));
     }
-    let mut mirrors = Mirrors::read(&mut target, &flags.topics);
+    warn_of_unmatched(&mut target, flags)?;
     let Some(from) = &flags.from else {
-        // The group of the progress may be unavailable in the very outage that forces the promotion.
-        if let Err(error) = &mirrors {
-            seedlog_base::logging::writer::report_error(&format!(
-                "warning: the lag is unknown: {error}"
-            ));
-            let names = Vec::from_iter(
-                target
-                    .topics
-                    .keys()
-                    .filter(|it| flags.topics.has(it))
-                    .cloned(),
-            );
-            let marks = marks(&mut target, None, &Vec::from_iter(&names))?;
-            mirrors = Ok(Mirrors {
-                marks,
-                progresses: Default::default(),
-            });
-        }
-        return force(&mut target, &mirrors?, flags.skip, output);
+        return force(&mut target, flags, output);
     };
-    let mut source = Cluster::source(from, flags.from_command_config.as_ref())?;
+    let mut source = Cluster::source(from, flags.from_command_config.as_ref())
+        .map_err(|it| it.with_outcome("if it is lost, use --force"))?;
     let all = standings(&mut source, &mut target, &flags.topics, &[])?;
-    let topics = promotable(all, &summaries(&mirrors?.progresses))?;
+    let topics = promotable(
+        all,
+        &summaries(&with_retries(|| progress::read(&mut target))?),
+    )?;
     let names = BTreeSet::from_iter(topics.iter().map(|it| it.0.target.name.clone()));
     if names.is_empty() {
         return nothing_to_promote(output);
@@ -101,8 +92,20 @@ fn promotable(
     for (name, standing) in all {
         let summary = reported.get(&name).cloned().unwrap_or_default();
         let why = match (standing, &summary.stopped) {
+            (Standing::Ordinary, _) if reported.contains_key(&name) => continue,
             (_, Some(why)) => with_advice(&name, why),
+            (Standing::Mirrored(copy), _) if copy.has_surplus => SURPLUS.into(),
             (Standing::Mirrored(copy), _) => {
+                for change in copy
+                    .changes
+                    .iter()
+                    .filter(|it| matches!(it, Change::Configure(_)))
+                {
+                    warn(&format!(
+                        "topic {name}: its configs differ; for the source's, {}",
+                        change.in_words()
+                    ));
+                }
                 // The mirror may not have finished its own verification.
                 let is_doubted = may_lack_tombstone(summary.copied_ms, copy.tombstone_ms);
                 let last = if is_doubted {
@@ -110,10 +113,10 @@ fn promotable(
                 } else {
                     COMPARED_OFFSETS
                 };
-                topics.push((copy.topic, last));
+                topics.push((summary.complete(&copy.topic), last));
                 continue;
             }
-            (Standing::Ordinary, _) => continue,
+            (Standing::Ordinary, _) => ORDINARY.into(),
             (Standing::New(_), _) => {
                 "the target has no copy; run the mirror for it, or leave it out with --exclude"
                     .into()
@@ -128,6 +131,24 @@ fn promotable(
         return Err(refusal.with_outcome("nothing is promoted"));
     }
     Ok(topics)
+}
+
+fn warn(text: &str) {
+    report_error(&escape::line(&format!("warning: {text}")));
+}
+
+/// No pattern fits a name that begins with `__`, so such a topic is easily forgotten.
+fn warn_of_unmatched(target: &mut Cluster, flags: &Promote) -> Result<(), CommandError> {
+    let is_unmatched = |name: &&String| {
+        name.starts_with("__")
+            && !flags.topics.has(name)
+            && flags.topics.topics.iter().any(|it| fits(it, name))
+    };
+    let names = Vec::from_iter(target.topics.keys().filter(is_unmatched).cloned());
+    for name in marks(target, None, &Vec::from_iter(&names))?.keys() {
+        warn(&format!("topic {name} stays a mirror, unless you name it"));
+    }
+    Ok(())
 }
 
 fn nothing_to_promote(output: Output) -> Result<(), CommandError> {
@@ -231,17 +252,35 @@ fn skip(target: &mut Cluster, names: &[&String], offsets: i64) -> Result<(), Cli
     Ok(())
 }
 
-fn force(
+/// The group of the progress may be unavailable in the very outage that forces the promotion.
+fn marks_without_progress(
     target: &mut Cluster,
-    mirrors: &Mirrors,
-    offsets: Option<i64>,
-    output: Output,
-) -> Result<(), CommandError> {
+    selected: &Topics,
+    error: CommandError,
+) -> Result<Mirrors, CommandError> {
+    warn(&format!("the lag is unknown: {error}"));
+    let names = Vec::from_iter(target.topics.keys().filter(|it| selected.has(it)).cloned());
+    Ok(Mirrors {
+        marks: marks(target, None, &Vec::from_iter(&names))?,
+        progresses: Default::default(),
+    })
+}
+
+fn force(target: &mut Cluster, flags: &Promote, output: Output) -> Result<(), CommandError> {
+    let mirrors = Mirrors::read(target, &flags.topics)
+        .or_else(|it| marks_without_progress(target, &flags.topics, it))?;
     let names = Vec::from_iter(mirrors.marks.keys());
+    let mut selected = target.topics.keys().filter(|it| flags.topics.has(it));
+    if let Some(name) = selected.find(|it| flags.skip.is_some() && !mirrors.marks.contains_key(*it))
+    {
+        return Err(CommandError::failed(format!(
+            "topic {name} is no mirror, so it cannot skip offsets; leave it out with --exclude; nothing is promoted"
+        )));
+    }
     if names.is_empty() {
         return nothing_to_promote(output);
     }
-    if let Some(offsets) = offsets {
+    if let Some(offsets) = flags.skip {
         skip(target, &names, offsets)
             .map_err(|it| CommandError::from(it).with_outcome("nothing is promoted"))?;
     }
@@ -250,11 +289,12 @@ fn force(
     delete_marks(target, &names)?;
     for (partition, it) in &mirrors.progresses {
         let (lag, copied) = (or_dash(it.lag()), it.copied_ms.map_or("never".into(), ago));
+        let skipped = flags.skip.unwrap_or(0);
         let text = format!(
-            "{partition}: promoted at offset {}; last known lag {lag}; complete {copied}",
+            "{partition}: promoted; copied up to offset {}, and {skipped} skipped; last known lag {lag}; complete {copied}",
             it.end
         );
-        let json = json!({"topic": partition.topic, "partition": partition.index, "end": it.end, "lag": it.lag(), "copied_ms": it.copied_ms});
+        let json = json!({"topic": partition.topic, "partition": partition.index, "end": it.end, "skipped": skipped, "lag": it.lag(), "copied_ms": it.copied_ms});
         output.print_line(&text, json)?;
     }
     Ok(())
@@ -288,22 +328,19 @@ impl Cutover {
         self.check_ends(&ends)?;
         self.await_copies(&ends)?;
         for (topic, last) in topics {
-            for index in 0..topic.partitions {
-                let sides = &mut [&mut self.source, &mut self.target];
-                if let Some(why) = compare(sides, topic, index, *last, |_, _| {})?.difference {
-                    let name = &topic.target.name;
-                    return Err(CommandError::failed(format!(
-                        "topic {name}: {}",
-                        with_advice(name, &why.to_string())
-                    )));
-                }
-            }
+            self.compare(topic, *last)?;
         }
-        let groups = self.idle_groups(selected)?;
+        self.trim(topics, selected, &ends)?;
+        let mut groups = self.idle_groups(selected)?;
+        for group in groups.iter_mut().filter(|it| it.is_share) {
+            groups::skip_done(&mut self.source, group, &ends)?;
+        }
         self.raise_offsets(&groups, &ends, true)?;
         self.check_ends(&ends)?;
-        let last = |end| Progress {
+        let reported = summaries(&with_retries(|| progress::read(&mut self.target))?);
+        let last = |topic: &String, end| Progress {
             end,
+            compacted: reported.get(topic).is_some_and(|it| it.compacted),
             source_end: Some(end),
             copied_ms: Some(began_ms),
             written_ms: now_ms(),
@@ -311,10 +348,50 @@ impl Cutover {
         };
         let last = ends
             .iter()
-            .map(|(it, end)| (it.clone(), last(*end)))
+            .map(|(it, end)| (it.clone(), last(&it.topic, *end)))
             .collect();
         with_retries(|| progress::write(&mut self.target, &last))?;
         Ok((ends, groups))
+    }
+
+    fn compare(&mut self, topic: &MirroredTopic, last: i64) -> Result<(), CommandError> {
+        let (name, mut trimmed) = (&topic.target.name, 0i64);
+        for index in 0..topic.partitions {
+            let verified = compare(
+                &mut [&mut self.source, &mut self.target],
+                topic,
+                index,
+                last,
+                |_, _| {},
+            )?;
+            if let Some(why) = verified.difference {
+                let why = with_advice(name, &why.to_string());
+                return Err(CommandError::failed(format!("topic {name}: {why}")));
+            }
+            trimmed = trimmed.saturating_add(verified.trimmed);
+        }
+        if trimmed > 0 {
+            warn(&format!("topic {name}: {}", trimmed_in_words(trimmed)));
+        }
+        Ok(())
+    }
+
+    /// The mirror moves the log starts only once a minute.
+    fn trim(
+        &mut self,
+        topics: &[(MirroredTopic, i64)],
+        selected: &Groups,
+        ends: &Offsets,
+    ) -> Result<(), ClientError> {
+        let topics = Vec::from_iter(topics.iter().map(|it| it.0.clone()));
+        with_retries(|| {
+            self.target.refresh()?;
+            let round = Round::read(&mut self.source, &topics, selected)?;
+            round
+                .trim(&mut self.target, ends)
+                .into_iter()
+                .try_for_each(|it| it.1)
+        })
     }
 
     /// Returns the source's groups. Fails if one of them still reads the topics.
@@ -393,8 +470,8 @@ impl Cutover {
             let text = match raised {
                 Ok(ahead) if ahead.is_empty() => continue,
                 Ok(ahead) => format!(
-                    "it is ahead of the source in {} partitions, such as {}",
-                    ahead.len(),
+                    "it is ahead of the source in {}, such as {}; if it was reset on the source, reset it here too",
+                    counted(ahead.len(), "partition", stdout()),
                     ahead[0]
                 ),
                 Err(error) if groups::has_members(&error) => {

@@ -17,6 +17,8 @@ use super::verify::{Verified, compare, may_lack_tombstone};
 
 /// An election takes less, so an error that has lasted this long is worth a line.
 const TROUBLE_MS: u64 = 15_000;
+/// Each partition adds this to the pause between the reports of idle ones.
+const WRITTEN_MS_EACH: i64 = 30;
 /// Three rounds. With a shorter `delete.retention.ms`, a running mirror would otherwise verify all the time.
 const TOMBSTONE_MS_MIN: i64 = 15_000;
 
@@ -106,7 +108,7 @@ impl Reporter {
             for partition in
                 (0..copy.topic.partitions).map(|it| TopicPartition::new(name, it as i32))
             {
-                let tracked = before
+                let mut tracked = before
                     .remove(&partition)
                     .filter(|it| it.id == id)
                     .unwrap_or_else(|| Tracked {
@@ -115,20 +117,13 @@ impl Reporter {
                         verified_ms: created_ms,
                         ..Tracked::default()
                     });
+                tracked.progress.compacted |= copy.topic.compacts;
                 self.tracked.insert(partition, tracked);
             }
         }
         // A topic that cannot be described for a while must not forget that it has stopped.
         before.retain(|it, _| matches!(standings.get(&it.topic), Some(Standing::Refused(_))));
         self.tracked.append(&mut before);
-    }
-
-    /// Whether the topic has stopped for good, now or in an earlier run.
-    pub fn is_stopped(&self, topic: &str) -> bool {
-        let mut tracked = self
-            .tracked
-            .range(TopicPartition::new(topic, 0)..=TopicPartition::new(topic, i32::MAX));
-        tracked.any(|(_, it)| it.progress.stopped.is_some())
     }
 
     pub fn begin(&mut self, round: &Round) {
@@ -205,14 +200,10 @@ impl Reporter {
     /// Writes the progress that has changed in more than its times, or that is old.
     pub fn write(&mut self, target: &mut Cluster) -> Result<(), ClientError> {
         let written_ms = now_ms();
+        let every_ms = WRITTEN_EVERY_MS.min(self.tracked.len() as i64 * WRITTEN_MS_EACH);
         let mut due = Progresses::new();
-        for (
-            partition,
-            Tracked {
-                progress, written, ..
-            },
-        ) in &self.tracked
-        {
+        for (partition, tracked) in &self.tracked {
+            let (progress, written) = (&tracked.progress, &tracked.written);
             let is_current = written.as_ref().is_some_and(|it| {
                 let timeless = Progress {
                     copied_ms: progress.copied_ms,
@@ -221,7 +212,7 @@ impl Reporter {
                 };
                 timeless == *progress
                     && it.copied_ms.is_some() == progress.copied_ms.is_some()
-                    && (0..WRITTEN_EVERY_MS).contains(&(written_ms - it.written_ms))
+                    && (0..every_ms).contains(&(written_ms - it.written_ms))
             });
             due.extend((!is_current).then(|| {
                 (

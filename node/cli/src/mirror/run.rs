@@ -11,20 +11,19 @@ use seedlog_net::mirror::{Event, MirroredTopic};
 
 use super::cluster::Cluster;
 use super::copying::Copying;
-use super::flags::Run;
+use super::flags::{Run, UNMATCHED};
 use super::groups::{self, OffsetCopier};
 use super::metrics::{Figures, Metrics};
 use super::notices::Notices;
 use super::progress::{self, summaries, with_advice};
 use super::reporter::Reporter;
 use super::round::Round;
-use super::topics::{Change, Standing, Standings, standings};
+use super::topics::{Change, ORDINARY, SURPLUS, Standing, Standings, standings};
 use super::{acls, configs};
 use crate::error::CommandError;
 use crate::interrupt::stop_signal;
 use crate::output::{Output, bar_of};
 use crate::target::Target;
-use crate::topic::names::is_pattern;
 
 const TICK: Duration = Duration::from_millis(200);
 const ROUND: Duration = Duration::from_secs(5);
@@ -93,7 +92,7 @@ pub fn run(flags: &Run, target: &Target, output: Output) -> Result<(), CommandEr
 impl<'a> Runner<'a> {
     /// Fails for whatever is wrong at the start. Later, only a refused login ends the mirror.
     fn new(flags: &'a Run, target: &Target, output: Output) -> Result<Runner<'a>, CommandError> {
-        let mut target = Cluster::target(target)?;
+        let (address, mut target) = (&target.bootstrap, Cluster::target(target)?);
         let mut source = Cluster::source(
             &flags.source.from,
             flags.source.from_command_config.as_ref(),
@@ -103,21 +102,15 @@ impl<'a> Runner<'a> {
         let stored = with_retries(|| progress::read(&mut target))?;
         let copying = Copying::start([source.brokers.clone(), target.brokers.clone()], flags.rate);
         let bar = bar_of(
-            0,
+            1,
             "{wide_bar} {human_pos} of {human_len} offsets, {msg}/s, {eta} left",
         );
         let mut notices = Notices::new(output, bar);
         if let Some(word) = flags.topics.unmatched(standings.keys()) {
-            let what = if is_pattern(word) {
-                "no topic fits"
-            } else {
-                "there is no topic"
-            };
-            notices.warn(
-                "source",
-                format!("{what} {word} yet, or the mirror's user may not see it"),
-            );
+            notices.warn(&format!("topic {word}"), UNMATCHED);
         }
+        let from = &flags.source.from.addresses;
+        notices.say("mirror", &format!("copying from {from} to {address}"));
         Ok(Runner {
             flags,
             source,
@@ -148,32 +141,30 @@ impl<'a> Runner<'a> {
                 self.copy_acls();
                 self.watch_promoted();
             }
+            // The usual advice is about -b, which names only the target.
+            Err(CommandError::Client(error)) => self
+                .notices
+                .warn("mirror", format!("{error}; trying again")),
             Err(error) => self
                 .notices
                 .warn("mirror", format!("{error}; trying again")),
         }
         self.tick();
-        if let Err(error) = self.reporter.write(&mut self.target) {
-            self.notices.warn("progress", error);
-        }
+        self.write_progress();
         self.offsets.forget_old();
         self.notices.forget_old();
         Ok(())
     }
 
-    fn compare_topics(&mut self) -> Result<(), CommandError> {
-        for cluster in [&mut self.source, &mut self.target] {
-            let id = cluster.id.clone();
-            cluster.refresh()?;
-            // A name that a cutover has pointed elsewhere must not pass for a source with new topics.
-            if cluster.id != id {
-                let other = std::mem::replace(&mut cluster.id, id);
-                return Err(CommandError::failed(format!(
-                    "the cluster {other} answers in place of {}",
-                    cluster.id
-                )));
-            }
+    fn write_progress(&mut self) {
+        if let Err(error) = self.reporter.write(&mut self.target) {
+            self.notices.warn("progress", error);
         }
+    }
+
+    fn compare_topics(&mut self) -> Result<(), CommandError> {
+        self.source.refresh()?;
+        self.target.refresh()?;
         self.standings = standings(
             &mut self.source,
             &mut self.target,
@@ -191,10 +182,15 @@ impl<'a> Runner<'a> {
             self.reporter.set_topics(&self.standings);
         }
         self.running.clear();
+        let mut reported = summaries(&self.reporter.progresses());
         for (name, standing) in &self.standings {
+            let summary = reported.remove(name).unwrap_or_default();
             match standing {
-                Standing::Mirrored(copy) if !self.reporter.is_stopped(name) => {
-                    self.running.push(copy.topic.clone())
+                Standing::Mirrored(copy) if summary.stopped.is_none() => {
+                    if copy.has_surplus {
+                        self.notices.warn(&format!("topic {name}"), SURPLUS);
+                    }
+                    self.running.push(summary.complete(&copy.topic))
                 }
                 Standing::Refused(why) => self
                     .notices
@@ -209,10 +205,12 @@ impl<'a> Runner<'a> {
     /// Returns whether it has changed a topic.
     fn apply_changes(&mut self) -> bool {
         let mut has_changed = false;
+        let reported = summaries(&self.reporter.progresses());
+        let runs = |name| reported.get(name).is_none_or(|it| it.stopped.is_none());
         for (name, standing) in &self.standings {
             let changes = match standing {
                 Standing::New(creation) => std::slice::from_ref(creation),
-                Standing::Mirrored(copy) if !self.reporter.is_stopped(name) => &copy.changes,
+                Standing::Mirrored(copy) if runs(name) => &copy.changes,
                 _ => &[],
             };
             for change in changes {
@@ -285,6 +283,7 @@ impl<'a> Runner<'a> {
             }
         }
         if is_reached && !self.was_complete && !round.topics.is_empty() {
+            self.write_progress();
             self.notices.say(
                 "mirror",
                 "caught up; `seedlog mirror status` shows the lag from now on",
@@ -336,7 +335,7 @@ impl<'a> Runner<'a> {
         };
         let changes = acls::changes(&mut self.source, &mut self.target, principals);
         for change in changes
-            .map_err(|it| self.notices.warn("ACLs", it))
+            .map_err(|it| self.notices.warn("copy of the ACLs", it))
             .unwrap_or_default()
         {
             match change.apply(&mut self.target) {
@@ -377,7 +376,7 @@ impl<'a> Runner<'a> {
                 of_topic.map(|(it, last)| ends.get(it).map_or(0, |end| (end - last.end).max(0)));
             let subject = format!("topic {name}");
             match beyond.reduce(i64::saturating_add) {
-                None => self.notices.warn(&subject, "not copied: the target has an ordinary topic of that name"),
+                None => self.notices.warn(&subject, format!("not copied: {ORDINARY}")),
                 Some(0) => {}
                 Some(more) => self.notices.warn(&subject, format!("it is promoted, but the source has {more} more offsets, which nothing copies")),
             }
@@ -424,7 +423,7 @@ impl<'a> Runner<'a> {
         let lag = running.filter_map(|it| it.lag).fold(0, i64::saturating_add);
         self.notices
             .bar
-            .set_length(self.figures.totals.offsets + lag as u64);
+            .set_length((self.figures.totals.offsets + lag as u64).max(1));
         self.notices.bar.set_position(self.figures.totals.offsets);
     }
 }

@@ -1,6 +1,7 @@
 //! Compares the topics of both sides, and creates, grows and configures the copies. It deletes none.
 
 use std::collections::BTreeMap;
+use std::io::stdout;
 
 use seedlog_client::error::{ClientError, check_response};
 use seedlog_client::mirrors::mark_in;
@@ -14,6 +15,7 @@ use super::cluster::{Cluster, TIMEOUT_MS, value_of};
 use super::configs::{self, CLEANUP_POLICY, DELETE_RETENTION_MS, compacts};
 use super::flags::Topics;
 use crate::error::CommandError;
+use crate::output::counted;
 
 /// The source of each mirror topic among `names`, as `node` or any broker of the target knows it.
 pub fn marks(
@@ -42,7 +44,10 @@ pub enum Change {
 impl Change {
     pub fn in_words(&self) -> String {
         match self {
-            Change::Create(it) => format!("create it with {} partitions", it.partitions),
+            Change::Create(it) => format!(
+                "create it with {}",
+                counted(it.partitions, "partition", stdout())
+            ),
             Change::Grow(total) => format!("grow it to {total} partitions"),
             Change::Configure(changes) => format!("set {}", configs::in_words(changes)),
         }
@@ -50,7 +55,10 @@ impl Change {
 
     pub fn as_done(&self) -> String {
         match self {
-            Change::Create(it) => format!("created with {} partitions", it.partitions),
+            Change::Create(it) => format!(
+                "created with {}",
+                counted(it.partitions, "partition", stdout())
+            ),
             Change::Grow(total) => format!("grown to {total} partitions"),
             Change::Configure(_) => self.in_words(),
         }
@@ -98,7 +106,12 @@ pub struct Copy {
     /// For how long the source keeps a tombstone, if it compacts the topic.
     pub tombstone_ms: Option<i64>,
     pub changes: Vec<Change>,
+    /// Whether somebody has given the copy more partitions than its source has.
+    pub has_surplus: bool,
 }
+
+pub const SURPLUS: &str = "its copy has more partitions than the source, so keys would move; add them on the source too, or delete the copy";
+pub const ORDINARY: &str = "the target has an ordinary topic of that name; delete it for a copy, or leave it out with --exclude";
 
 /// What the two sides have under one name.
 #[derive(Clone, Debug)]
@@ -184,6 +197,7 @@ fn standing(
         },
         tombstone_ms: None,
         changes: Vec::new(),
+        has_surplus: false,
     };
     let Some((source, configs)) = source else {
         return Some(Standing::Orphaned(copy));
@@ -194,6 +208,7 @@ fn standing(
     }
     let total = source.partitions.len();
     copy.topic.source.id = source.id;
+    copy.has_surplus = total < target.partitions.len();
     copy.topic.partitions = copy.topic.partitions.min(total as u32);
     if compacts(value_of(configs, CLEANUP_POLICY)) {
         copy.topic.compacts = true;

@@ -1,6 +1,7 @@
 //! `seedlog mirror verify`: compares every record of the source with its copy.
 
 use std::collections::BTreeMap;
+use std::io::stdout;
 use std::ops::Range;
 
 use seedlog_client::clock::now_ms;
@@ -8,19 +9,21 @@ use seedlog_client::error::{ClientError, ClientErrorKind, check_code, with_retri
 use seedlog_client::records::fetch_request;
 use seedlog_client::response;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{describe_partitions, isolated_offsets};
+use seedlog_client::topics::{describe_partitions, isolated_offsets, topic_configs};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::{EARLIEST, Isolation, LATEST};
-use seedlog_net::mirror::{Comparison, MirroredTopic, Side, Stop, Trouble};
+use seedlog_net::mirror::{Comparison, MirroredTopic, Side, Stop, Trouble, is_throttled};
 use serde_json::json;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, await_quota, value_of};
+use super::configs::{CLEANUP_POLICY, compacts};
 use super::copying::CODECS;
 use super::flags::Verify;
-use super::topics::{Standing, standings};
+use super::progress::{self, Summary, summaries};
+use super::topics::{ORDINARY, SURPLUS, Standing, standings};
 use crate::error::CommandError;
-use crate::output::{Output, bar_of};
+use crate::output::{Output, bar_of, counted};
 use crate::target::Target;
 
 /// About 150 MB. A compacted partition with more keys is read once for each such number of them.
@@ -35,7 +38,32 @@ pub struct Verified {
     pub records: u64,
     /// The committed offsets of the source that lie beyond the copy.
     pub lag: i64,
+    /// The offsets at the source's start that the target has deleted.
+    pub trimmed: i64,
     pub difference: Option<Stop>,
+}
+
+impl Verified {
+    fn in_words(&self) -> String {
+        if let Some(why) = &self.difference {
+            return format!("differs: {why}");
+        }
+        let mut text = format!("equal in {}", counted(self.records, "record", stdout()));
+        if self.lag > 0 {
+            text += &format!("; it lags by {}", counted(self.lag, "offset", stdout()));
+        }
+        if self.trimmed > 0 {
+            text += &format!("; {}", trimmed_in_words(self.trimmed));
+        }
+        text
+    }
+}
+
+pub fn trimmed_in_words(offsets: i64) -> String {
+    format!(
+        "the target has deleted {} at the start that the source still has",
+        counted(offsets, "offset", stdout())
+    )
 }
 
 /// Whether a source that keeps tombstones for `tombstone_ms` may have dropped one since the copy was last complete.
@@ -81,7 +109,12 @@ fn step(
         &BTreeMap::from([(index, from)]),
         Isolation::ReadCommitted,
     );
-    let response = response!(Fetch, client.call_with_reconnect(&request)?);
+    let response = client.call_with_reconnect(&request)?;
+    await_quota(&response);
+    if is_throttled(&response) {
+        return Ok(());
+    }
+    let response = response!(Fetch, response);
     let subject = format!("{}/{index} on the {side}", topic.name);
     let fetched = response
         .topics
@@ -127,10 +160,9 @@ pub fn compare(
     let end = look_up(Side::Target, LATEST, Isolation::ReadCommitted)?;
     let source_end = look_up(Side::Source, LATEST, Isolation::ReadUncommitted)?;
     let stable = look_up(Side::Source, LATEST, Isolation::ReadCommitted)?;
-    let mut start = end.min(stable).saturating_sub(last);
-    for side in Side::BOTH {
-        start = start.max(look_up(side, EARLIEST, Isolation::ReadUncommitted)?);
-    }
+    let copy_start = look_up(Side::Target, EARLIEST, Isolation::ReadUncommitted)?;
+    let source_start = look_up(Side::Source, EARLIEST, Isolation::ReadUncommitted)?;
+    let start = (end.min(stable).saturating_sub(last)).max(source_start.max(copy_start));
     let offsets = start.min(end.min(stable))..end.min(stable);
     let mut comparison = Comparison::new(offsets.clone(), topic.compacts, KEYS_MAX);
     while let Some((side, _)) = comparison.next_fetch() {
@@ -142,6 +174,7 @@ pub fn compare(
     Ok(Verified {
         records: comparison.shared(),
         lag: (stable - end).max(0),
+        trimmed: (copy_start.min(stable) - source_start).max(0),
         difference: comparison
             .difference()
             .map(|it| Stop::Differs(index, it))
@@ -167,11 +200,8 @@ fn promoted(sides: &mut Sides, name: &String) -> Result<MirroredTopic, ClientErr
         compacts: false,
     };
     for side in sides {
-        let configs = side.with(|it| seedlog_client::topics::topic_configs(it, name))?;
-        topic.compacts |= super::configs::compacts(super::cluster::value_of(
-            &configs,
-            super::configs::CLEANUP_POLICY,
-        ));
+        let configs = side.with(|it| topic_configs(it, name))?;
+        topic.compacts |= compacts(value_of(&configs, CLEANUP_POLICY));
     }
     Ok(topic)
 }
@@ -196,6 +226,7 @@ fn verify_topic(
         })?;
         all.records += verified.records;
         all.lag = all.lag.saturating_add(verified.lag);
+        all.trimmed = all.trimmed.saturating_add(verified.trimmed);
         all.difference = verified
             .difference
             .filter(|it| !(is_promoted && matches!(it, Stop::Shorter(..))));
@@ -204,6 +235,28 @@ fn verify_topic(
         }
     }
     Ok(all)
+}
+
+fn verify_standing(
+    sides: &mut Sides,
+    name: &String,
+    standing: &Standing,
+    reported: Option<&Summary>,
+) -> Result<Verified, String> {
+    let summary = reported.cloned().unwrap_or_default();
+    let verified = match standing {
+        Standing::Mirrored(copy) if copy.has_surplus => return Err(SURPLUS.into()),
+        Standing::Mirrored(copy) => verify_topic(sides, &summary.complete(&copy.topic), false),
+        Standing::Ordinary if reported.is_none() => return Err(ORDINARY.into()),
+        Standing::Ordinary => {
+            promoted(sides, name).and_then(|it| verify_topic(sides, &summary.complete(&it), true))
+        }
+        Standing::New(_) => return Err("the target has no copy".into()),
+        Standing::Recreated(_) => return Err(Stop::Recreated.to_string()),
+        Standing::Orphaned(_) => return Err("the source has no such topic".into()),
+        Standing::Refused(why) => return Err(why.clone()),
+    };
+    verified.map_err(|it| it.to_string())
 }
 
 pub fn verify(flags: &Verify, target: &Target, output: Output) -> Result<(), CommandError> {
@@ -218,44 +271,25 @@ pub fn verify(flags: &Verify, target: &Target, output: Output) -> Result<(), Com
             "no topic of the source fits {word}"
         )));
     }
+    let reported = summaries(&with_retries(|| progress::read(&mut target))?);
     let (sides, mut failed) = (&mut [&mut source, &mut target], 0);
     for (name, standing) in &all {
-        let verified = match standing {
-            Standing::Mirrored(copy) => {
-                verify_topic(sides, &copy.topic, false).map_err(|it| it.to_string())
-            }
-            Standing::Ordinary => promoted(sides, name)
-                .and_then(|it| verify_topic(sides, &it, true))
-                .map_err(|it| it.to_string()),
-            Standing::New(_) => Err("the target has no copy".into()),
-            Standing::Recreated(_) => Err(Stop::Recreated.to_string()),
-            Standing::Orphaned(_) => Err("the source has no such topic".into()),
-            Standing::Refused(why) => Err(why.clone()),
-        };
-        let Verified {
-            records,
-            lag,
-            difference,
-        } = verified.as_ref().unwrap_or(&Verified {
-            records: 0,
-            lag: 0,
-            difference: None,
+        let verified = verify_standing(sides, name, standing, reported.get(name));
+        let text = verified
+            .as_ref()
+            .map_or_else(|why| format!("not verified: {why}"), Verified::in_words);
+        let error = verified.as_ref().err().cloned();
+        let it = verified.unwrap_or_default();
+        failed += usize::from(it.difference.is_some() || error.is_some());
+        let json = json!({
+            "topic": name,
+            "equal_records": it.records,
+            "lag": it.lag,
+            "trimmed": it.trimmed,
+            "difference": it.difference.as_ref().map(Stop::to_string),
+            "error": error,
         });
-        let (difference, error) = (
-            difference.as_ref().map(Stop::to_string),
-            verified.as_ref().err(),
-        );
-        let text = match (&difference, error) {
-            (Some(why), _) => format!("{name}: differs: {why}"),
-            (_, Some(why)) => format!("{name}: not verified: {why}"),
-            _ if *lag > 0 => format!(
-                "{name}: {records} records are equal, and {lag} later offsets are not copied"
-            ),
-            _ => format!("{name}: {records} records are equal"),
-        };
-        failed += usize::from(difference.is_some() || error.is_some());
-        let json = json!({"topic": name, "equal_records": records, "lag": lag, "difference": difference, "error": error});
-        output.print_line(&text, json)?;
+        output.print_line(&format!("{name}: {text}"), json)?;
     }
     match failed {
         0 => Ok(()),

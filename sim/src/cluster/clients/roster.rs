@@ -283,7 +283,7 @@ impl Client {
             );
         }
         if let Some(it) = plan.workload.mirror {
-            roster.add("mirror operator", mirror::MirrorOperator::new(it), 2);
+            roster.add("mirror operator", mirror::MirrorOperator::new(it), 1);
             roster.add_many(
                 MIRRORS,
                 "mirror",

@@ -36,6 +36,7 @@ pub struct MirrorOperator {
     producer: (i64, i16),
     /// The request that follows from the last response.
     next: Option<Outgoing>,
+    has_promoted: bool,
     /// Whether it has seen, after the faults, that every source has its copy.
     is_done: bool,
 }
@@ -50,6 +51,7 @@ impl MirrorOperator {
             broker: NodeId::NONE,
             producer: (-1, -1),
             next: None,
+            has_promoted: false,
             is_done: false,
         }
     }
@@ -203,16 +205,16 @@ impl Script for MirrorOperator {
         if phase != Phase::Chaos || next.is_some() {
             return next.filter(|_| phase == Phase::Chaos);
         }
-        self.route = cx
-            .any_of(routes.values().filter(|it| source_of(&it.name).is_some()))?
-            .clone();
+        // The time after a promotion is short, so that topic then gets all requests.
+        let promoted = cx.history.mirrors.promoted;
+        let is_chosen = |it: &&Route| {
+            source_of(&it.name).is_some() && promoted.is_none_or(|id| id == it.id.topic)
+        };
+        self.route = cx.any_of(routes.values().filter(is_chosen))?.clone();
         let is_due = (1..=cx.findings.now_us / 1_000).contains(&self.plan.promote_ms);
-        let promoted = &mut cx.history.mirrors.promoted;
-        if is_due
-            && *promoted.get_or_insert(self.route.id.topic) == self.route.id.topic
-            && cx.draw.chance(1, 2)
-        {
-            if cx.draw.chance(1, 2) {
+        if is_due && !self.has_promoted {
+            cx.history.mirrors.promoted = Some(self.route.id.topic);
+            if cx.draw.chance(1, 3) {
                 self.broker = self.route.leader;
                 let end = self.route.list_offsets(LATEST, Isolation::ReadUncommitted);
                 return Some((self.route.leader, end));
@@ -247,6 +249,8 @@ impl Script for MirrorOperator {
         cx.allows(error, refusals)?;
         cx.findings
             .count_if("mirror-refusal", error == PolicyViolation);
+        self.has_promoted |=
+            error == None && matches!(response, Response::IncrementalAlterConfigs(_));
         let next = (error == None).then(|| self.after(&response)).flatten();
         self.next = next.map(|it| (self.broker, it));
         Ok(!matches!(response, Response::CreateTopics(_)) && !cx.may_retry(error))
