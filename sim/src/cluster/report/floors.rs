@@ -223,6 +223,17 @@ const RARE_IN_TIERING: &[(&str, u64)] = &[
     ("tier-forked", 5),
     ("unclean-leader-compared", 1),
 ];
+/// The floors of forty seeds with a mirror.
+const MIRROR_FLOORS: &[(&str, u64)] = &[
+    ("mirror-crashed", 30),
+    ("mirror-gap-closed", 10),
+    ("mirror-overtaken", 15),
+    ("mirror-refusal", 300),
+    ("mirrored-batch", 1_500),
+    ("promoted-written", 20),
+];
+/// The floors of 160 seeds with a mirror, for their rare events.
+const RARE_IN_MIRRORS: &[(&str, u64)] = &[("mirror-diverged", 5), ("mirror-skipped", 2)];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 5] = [
     ListTransactionsRequest::API.key,
@@ -266,6 +277,8 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
         with("with-queues", 160, RARE_IN_QUEUES),
         with("with-tiering", 40, TIERING_FLOORS),
         with("with-tiering", 160, RARE_IN_TIERING),
+        with("with-mirror", 40, MIRROR_FLOORS),
+        with("with-mirror", 160, RARE_IN_MIRRORS),
     ];
     let all = floors.chain(rare).chain(of_features.concat());
     let short = all.filter(|(name, floor)| count(name) < *floor);

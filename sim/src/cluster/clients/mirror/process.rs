@@ -25,6 +25,8 @@ pub struct MirrorProcess {
     nth: u64,
     plan: MirrorPlan,
     copier: Option<Copier>,
+    /// Whether it has had its last restart.
+    is_last: bool,
     topics: Vec<MirroredTopic>,
     unsent: Vec<(Channel, Request)>,
     sent: Option<Channel>,
@@ -37,6 +39,7 @@ impl MirrorProcess {
             nth,
             plan,
             copier: None,
+            is_last: false,
             topics: Vec::new(),
             unsent: Vec::new(),
             sent: None,
@@ -72,8 +75,12 @@ impl MirrorProcess {
 impl Script for MirrorProcess {
     fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let is_chaos = cx.history.phase == Phase::Chaos;
-        if is_chaos && self.copier.is_some() && cx.draw.chance(1, 150) {
-            cx.findings.count("mirror-crashed");
+        // By the last reads, a source that has lost records may have grown beyond its copy.
+        let is_last = cx.history.phase == Phase::Reading && !self.is_last;
+        if is_last || (is_chaos && self.copier.is_some() && cx.draw.chance(1, 150)) {
+            cx.findings.count_if("mirror-crashed", is_chaos);
+            cx.history.mirrors.stopped.retain(|it| it.1 != self.nth);
+            self.is_last = is_last;
             (self.copier, self.unsent, self.results) = (None, Vec::new(), Vec::new());
         }
         let (limits, knobs) = (self.limits(), cx.history.knobs);
@@ -166,6 +173,10 @@ impl Script for MirrorProcess {
                     compacts: false,
                 }));
         }
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        phase != Phase::Reading || self.is_last
     }
 
     fn may_be_held(&self) -> bool {
