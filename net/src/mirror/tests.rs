@@ -240,7 +240,6 @@ fn respond(channel: Channel, request: Request) -> Option<Response> {
             };
             Response::ListOffsets(ListOffsetsResponse {
                 topics: vec![PerTopic::new(topic(), vec![found])],
-                ..Default::default()
             })
         }
         Request::Fetch(it) => {
@@ -292,7 +291,6 @@ fn respond_sparingly(request: Request, partitions: i32) -> Response {
                     topic(),
                     it.topics[0].partitions.iter().map(found).collect(),
                 )],
-                ..Default::default()
             })
         }
         Request::Fetch(it) => {

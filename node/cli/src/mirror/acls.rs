@@ -43,14 +43,12 @@ impl AclChange {
     }
 
     pub fn apply(&self, target: &mut Cluster) -> Result<(), ClientError> {
-        target.with(|client| match self.is_creation {
-            true => create_acls(client, std::slice::from_ref(&self.acl))?
-                .into_iter()
-                .collect(),
-            false => delete_acls(client, vec![exactly(self.acl.clone())])?
-                .into_iter()
-                .try_for_each(|it| it.map(drop)),
-        })
+        if self.is_creation {
+            let results = target.with(|it| create_acls(it, std::slice::from_ref(&self.acl)))?;
+            return results.into_iter().collect();
+        }
+        let results = target.with(|it| delete_acls(it, vec![exactly(self.acl.clone())]))?;
+        results.into_iter().try_for_each(|it| it.map(drop))
     }
 }
 

@@ -27,9 +27,10 @@ impl Mirrors {
     pub fn read(target: &mut Cluster, selected: &Topics) -> Result<Mirrors, CommandError> {
         let names = Vec::from_iter(target.topics.keys().filter(|it| selected.has(it)).cloned());
         let marks = marks(target, None, &Vec::from_iter(&names))?;
-        let mut stored = match marks.is_empty() {
-            true => Progresses::new(),
-            false => with_retries(|| progress::read(target))?,
+        let mut stored = if marks.is_empty() {
+            Progresses::new()
+        } else {
+            with_retries(|| progress::read(target))?
         };
         let ends = target.offsets(marks.keys(), LATEST, Isolation::ReadUncommitted);
         let each = target

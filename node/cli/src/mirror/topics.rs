@@ -252,12 +252,12 @@ pub fn standings(
         let sides = [(&*source, &theirs, "source"), (&*target, &ours, "target")];
         let [source_topic, target_topic] = sides.map(|(cluster, configs, side)| {
             let configs = configs.get(name).map(Result::as_deref).transpose();
-            let configs =
-                configs.map_err(|it| Standing::Refused(format!("on the {side}, {it}")))?;
-            Ok(cluster.topics.get(name).zip(configs))
+            let configs = configs.map_err(|it| format!("on the {side}, {it}"))?;
+            Ok::<_, String>(cluster.topics.get(name).zip(configs))
         });
         let standing = source_topic.and_then(|it| Ok(standing(&source.id, it, target_topic?, own)));
-        all.extend(standing.unwrap_or_else(Some).map(|it| (name.clone(), it)));
+        let standing = standing.unwrap_or_else(|why| Some(Standing::Refused(why)));
+        all.extend(standing.map(|it| (name.clone(), it)));
     }
     Ok(all)
 }

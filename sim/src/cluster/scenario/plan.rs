@@ -554,9 +554,10 @@ impl Plan {
 
     /// Returns the topics that the mirrors copy, if they exist.
     pub(crate) fn mirrored_topics(&self) -> Vec<&str> {
-        let all = match self.workload.is_standard() {
-            true => MIRRORED.into(),
-            false => self.workload.topic_names(),
+        let all = if self.workload.is_standard() {
+            MIRRORED.into()
+        } else {
+            self.workload.topic_names()
         };
         let bits = self.workload.mirror.map_or(0, |it| it.topics);
         let each = (0..u64::BITS)
