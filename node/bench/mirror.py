@@ -58,6 +58,7 @@ def copying(binary: Path, subject: str, source: str, topic: str) -> Iterator[tup
         if subject == SUBJECTS[1]:
             argv = mirror_maker(Path(name), source, target.addr, topic)
         with Process(argv, Path(name) / "mirror.log") as process:
+            wait_until("the copy", lambda: topic in target.seedlog("topic", "ls").split(), LIMIT_SECONDS)
             yield target, process
 
 
@@ -72,7 +73,6 @@ def backlog(binary: Path, source: str, topic: str, table: Table) -> None:
     for number in range(RUNS):
         for subject in rotated(SUBJECTS, number):
             with copying(binary, subject, source, topic) as (target, process):
-                wait_until("the copy", lambda: topic in target.seedlog("topic", "ls").split(), LIMIT_SECONDS)
                 while not (first := records(binary, target.addr, topic)):
                     time.sleep(0.05)
                 began, cpu = time.monotonic(), cpu_seconds(process.process.pid)
@@ -96,7 +96,6 @@ def delays_ms(source: str, target: Broker, topic: str) -> list[float]:
         producer.poll(0)
 
     with repeating(write, STEADY_RATE // 10), closing(Consumer(client(target.addr, group_id="lag"))) as consumer:
-        wait_until("the copy", lambda: len(target.partitions(topic)) == 3, LIMIT_SECONDS)
         consumer.assign([TopicPartition(topic, it, OFFSET_END) for it in range(3)])
         while len(delays) < STEADY_RECORDS:
             if (record := consumer.poll(1)) and (value := record.value()) and not record.error():
