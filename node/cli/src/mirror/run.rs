@@ -8,6 +8,7 @@ use seedlog_client::error::{ClientError, with_retries};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::{Isolation, LATEST, Offsets, TopicPartition};
 use seedlog_net::mirror::{Event, MirroredTopic};
+use seedlog_server::panics::exit_on_panic;
 
 use super::cluster::Cluster;
 use super::copying::Copying;
@@ -52,6 +53,8 @@ struct Runner<'a> {
 }
 
 pub fn run(flags: &Run, target: &Target, output: Output) -> Result<(), CommandError> {
+    // A mirror that has lost a thread would go on reporting that it copies.
+    exit_on_panic();
     let mut signal =
         stop_signal().map_err(|it| CommandError::io("cannot listen for signals", it))?;
     signal
