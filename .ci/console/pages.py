@@ -255,7 +255,7 @@ def failures(viewer: Viewer, shop: Shop) -> None:
     viewer.open("topic", name="inbox", tab="groups")
     viewer.sees("The list is not available now")
     viewer.open("topics")
-    expect(viewer.card("9 topics")).to_contain_text("clicks")
+    expect(viewer.card("10 topics")).to_contain_text("clicks")
     shop.cluster.brokers[1].stop(signal.SIGKILL)
     viewer.sees("This page is out of date")
     viewer.check("disconnected")
