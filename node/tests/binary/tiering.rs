@@ -397,6 +397,22 @@ fn a_damaged_object_is_named_and_never_served() {
 }
 
 #[test]
+fn a_check_of_the_directory_takes_no_archived_record_for_damage() {
+    let site = Site::new("tier-check-directory");
+    let mut broker = with_archive(&site);
+    run(&broker, "topic alter t -c local.retention.ms=1h");
+    client_with(&broker, &words("produce t"), lines(30..32).as_bytes());
+    stop(&mut broker, "-TERM");
+    let out = output_of(seedlog().arg("check").arg(site.0.join("data")));
+    let printed = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success(), "{out:?}");
+    assert!(
+        printed.contains("start=30 end=32") && printed.contains("damaged=0 records=2 "),
+        "{printed}"
+    );
+}
+
+#[test]
 fn an_export_names_the_offsets_that_it_lacks() {
     let site = Site::new("tier-export");
     stop(&mut with_archive(&site), "-TERM");

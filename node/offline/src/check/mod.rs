@@ -3,7 +3,7 @@
 //! The broker's own core recovers the directory (`offline_broker.rs`) on a disk that keeps all changes in memory
 //! (`overlay.rs`), so the check truncates and refuses exactly what a start would. It then reads every partition, which
 //! verifies batch checksums, identity checksums and the batch index. `partitions.rs` fetches the logs of a single node 0,
-//! `replicas.rs` walks any other node's, and `old_format.rs` those of format 2.
+//! `replicas.rs` walks tiered logs and any other node's, and `old_format.rs` those of format 2.
 //!
 //! Other offline commands read a stopped directory through the same modules. `metadata.rs` gives them its metadata.
 
@@ -15,11 +15,13 @@ pub mod overlay;
 mod partitions;
 pub mod replicas;
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 
 use seedlog_base::logging::escape;
 use seedlog_core::api::{MetadataRequest, Request, Response, TopicRef};
+use seedlog_core::ids::PartitionId;
 use seedlog_disk::data_dir::{DataDir, Format};
 use seedlog_format2::reader;
 
@@ -93,12 +95,33 @@ fn read_current(data_dir: &DataDir, totals: &mut Totals) -> Result<Vec<String>, 
             totals.report(replica.log().dir(), &found)?;
         }
     } else {
+        let mut tiered = read_tiered(&mut broker);
         for it in partitions(&mut broker)? {
-            let found = it.read(&mut broker)?;
+            let (topic, index) = (it.topic.id, it.index as u32);
+            let found = match tiered.remove(&PartitionId { topic, index }) {
+                Some(found) => found,
+                None => it.read(&mut broker)?,
+            };
             totals.report(&format!("{}/{}", it.topic.name, it.index), &found)?;
         }
     }
     Ok(broker.remarks())
+}
+
+/// Reads what the disk has of each tiered partition. A fetch would need the remote store.
+fn read_tiered(broker: &mut OfflineBroker) -> BTreeMap<PartitionId, Contents> {
+    let mut all = BTreeMap::new();
+    for shard in &broker.shards {
+        for log in shard.replicas().map(|it| it.log()) {
+            if shard
+                .image()
+                .is_some_and(|it| it.archives().pointer(log.id()).is_some())
+            {
+                all.insert(log.id(), replicas::read(log, &mut broker.disk));
+            }
+        }
+    }
+    all
 }
 
 /// Like [`read_current`], for a data directory that has not been migrated yet.
