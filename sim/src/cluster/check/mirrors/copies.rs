@@ -49,7 +49,13 @@ impl World {
 
     /// Judges the batches that a partition has committed since the last call, if it is a copy.
     pub fn check_mirror_topic(&mut self, id: PartitionId) -> Verdict {
-        let Some(source) = self.plan.workload.mirror.and_then(|_| self.source_of(id)) else {
+        // After a recovery of the quorum the white box is off, and the monitor may not have seen the source yet.
+        let mirror = self
+            .plan
+            .workload
+            .mirror
+            .filter(|_| !self.options.clients_only);
+        let Some(source) = mirror.and_then(|_| self.source_of(id)) else {
             return Ok(());
         };
         let commits = &self.monitor.commits[&id];
