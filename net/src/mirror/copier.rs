@@ -560,6 +560,9 @@ impl Copier {
                     self.metadata[side as usize].1 = true;
                 } else if side == Side::Source && before != leader {
                     slot.partition.restart();
+                    // A former leader may be shorter for as long as it is cut off. Only one that stays proves a loss.
+                    let trouble = &mut slot.partition.progress.trouble;
+                    trouble.take_if(|it| matches!(it.1, Trouble::Shorter(_)));
                 }
             }
         }

@@ -8,7 +8,7 @@ use seedlog_core::batch::Compression;
 use seedlog_core::ids::NodeId;
 use seedlog_core::time::Instant;
 use seedlog_core::work::{compress, plain};
-use seedlog_net::mirror::{Channel, Codecs, Copier, Limits, MirroredTopic, Stop};
+use seedlog_net::mirror::{Channel, Codecs, Copier, Difference, Limits, MirroredTopic, Side, Stop};
 
 use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::history::Phase;
@@ -52,7 +52,8 @@ impl MirrorProcess {
             partition_bytes: self.plan.partition_bytes as usize,
             request_bytes: self.plan.partition_bytes as usize * 3 / 2,
             bytes_per_second: None,
-            shorter_ms: 300,
+            // A former leader answers for as long as its lease lasts.
+            shorter_ms: 1_600,
         }
     }
 
@@ -107,7 +108,7 @@ impl Script for MirrorProcess {
         Some(self.outgoing(channel, request, cx))
     }
 
-    /// Only an unclean election or a promotion may stop a topic.
+    /// Only a promotion, an unclean election, or a record that returns after its deletion may stop a topic.
     fn check(&mut self, cx: &mut Context) -> Verdict {
         for MirroredTopic { source, target, .. } in &self.topics {
             let key = (target.id, self.nth);
@@ -121,8 +122,12 @@ impl Script for MirrorProcess {
                 .partitions_of(&source.name)
                 .into_iter()
                 .any(has_lost);
+            // Clients may see a log start that is not acknowledged yet, and that falls back later.
+            let has_returned = matches!(*stop, Stop::Differs(index, Difference::Only(Side::Source, offset))
+                if cx.history.logs.get(&metadata.partition(&source.name, index)).is_some_and(|it| offset < it.requested_start));
             require!(
                 cx.history.mirrors.promoted == Some(target.id)
+                    || has_returned
                     || (has_diverged && *stop != Stop::Promoted),
                 "mirror-stuck",
                 "{} stops without a cause: {stop}",
