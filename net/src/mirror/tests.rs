@@ -199,7 +199,7 @@ fn copier(partitions: u32, partition_bytes: usize, bytes_per_second: Option<u64>
         partition_bytes,
         request_bytes: 1 << 20,
         bytes_per_second,
-        shorter_ms: 0,
+        shorter_ms: 10_000,
     };
     let mut copier = Copier::new(limits, CODECS, Knobs::default());
     copier.set_topics([MirroredTopic {
@@ -211,10 +211,10 @@ fn copier(partitions: u32, partition_bytes: usize, bytes_per_second: Option<u64>
     copier
 }
 
-fn metadata(partitions: i32) -> Response {
+fn metadata(partitions: i32, leader: NodeId) -> Response {
     let partitions = (0..partitions).map(|index| PartitionMetadata {
         index,
-        leader: NodeId(1),
+        leader,
         ..Default::default()
     });
     Response::Metadata(MetadataResponse {
@@ -228,20 +228,21 @@ fn metadata(partitions: i32) -> Response {
     })
 }
 
+fn end_at(offset: i64) -> Response {
+    let found = PartitionOffset {
+        offset,
+        ..Default::default()
+    };
+    Response::ListOffsets(ListOffsetsResponse {
+        topics: vec![PerTopic::new(topic(), vec![found])],
+    })
+}
+
 /// Answers as two clusters would whose source has endless batches, and whose copy is empty. Appends get no response.
 fn respond(channel: Channel, request: Request) -> Option<Response> {
     Some(match request {
-        Request::Metadata(_) => metadata(1),
-        Request::ListOffsets(_) => {
-            let offset = [1 << 40, 0][channel.side as usize];
-            let found = PartitionOffset {
-                offset,
-                ..Default::default()
-            };
-            Response::ListOffsets(ListOffsetsResponse {
-                topics: vec![PerTopic::new(topic(), vec![found])],
-            })
-        }
+        Request::Metadata(_) => metadata(1, NodeId(1)),
+        Request::ListOffsets(_) => end_at([1 << 40, 0][channel.side as usize]),
         Request::Fetch(it) => {
             let mut large = record(it.topics[0].partitions[0].fetch_offset, 0, None);
             large.value = Some(vec![0; 900].into());
@@ -304,7 +305,7 @@ fn respond_sparingly(request: Request, partitions: i32) -> Response {
                 ..Default::default()
             })
         }
-        _ => metadata(partitions),
+        _ => metadata(partitions, NodeId(1)),
     }
 }
 
@@ -325,4 +326,26 @@ fn neither_a_full_response_nor_a_quota_restarts_a_comparison() {
     }
     let ends = copier.progress(topic().id).map(|it| it.end);
     assert_eq!(Vec::from_iter(ends), [Some(1); 20]);
+}
+
+/// Runs a minute in which the source ends below its copy, and has this leader in each second.
+fn stop_of_shorter(leader_at: fn(u64) -> i32) -> Option<Stop> {
+    let mut copier = copier(1, 1 << 20, None);
+    for ms in (0..60_000).step_by(10) {
+        let now = Instant(0).plus_millis(ms);
+        for (channel, request) in copier.poll(now) {
+            let response = match request {
+                Request::Metadata(_) => metadata(1, NodeId(leader_at(ms / 1_000))),
+                _ => end_at([5, 9][channel.side as usize]),
+            };
+            copier.receive(now, channel, Ok(response));
+        }
+    }
+    copier.stop_of(topic().id).cloned()
+}
+
+#[test]
+fn only_a_leader_that_stays_proves_a_source_shorter() {
+    assert_eq!(stop_of_shorter(|_| 1), Some(Stop::Shorter(0, 5)));
+    assert_eq!(stop_of_shorter(|second| second as i32 / 7 % 2), None);
 }

@@ -12,8 +12,9 @@ use seedlog_net::mirror::{Channel, Codecs, Copier, Difference, Limits, MirroredT
 
 use crate::cluster::clients::context::{Context, Outgoing, Routes, Script};
 use crate::cluster::history::Phase;
+use crate::cluster::history::metadata::{partition_id, rows};
 use crate::cluster::report::findings::{Verdict, Violation, require};
-use crate::cluster::scenario::workload::{MirrorPlan, source_of};
+use crate::cluster::scenario::workload::{EARLIEST, MirrorPlan, source_of};
 
 const CODECS: Codecs = Codecs {
     decompress: |attributes, records| plain(attributes, records, 1 << 20).ok(),
@@ -29,7 +30,7 @@ pub struct MirrorProcess {
     is_last: bool,
     topics: Vec<MirroredTopic>,
     unsent: Vec<(Channel, Request)>,
-    sent: Option<Channel>,
+    sent: Option<(Channel, Request)>,
     results: Vec<(Channel, Result<Response, String>)>,
 }
 
@@ -73,6 +74,34 @@ impl MirrorProcess {
     }
 }
 
+/// Records the log starts that a response shows.
+fn note_starts(request: &Request, response: &Response, cx: &mut Context) {
+    let (metadata, mirrors) = (&cx.history.metadata, &mut cx.history.mirrors);
+    let id_of = |topic: &TopicRef, index: i32| {
+        if topic.id.is_zero() {
+            metadata.partition(&topic.name, index as u32)
+        } else {
+            partition_id(topic.id, index)
+        }
+    };
+    match (request, response) {
+        (Request::ListOffsets(asked), Response::ListOffsets(found)) => {
+            let earliest = rows(&asked.topics).filter(|(_, it)| it.timestamp == EARLIEST);
+            let ids = Vec::from_iter(earliest.map(|(topic, it)| id_of(topic, it.index)));
+            rows(&found.topics)
+                .map(|(topic, it)| (id_of(topic, it.index), it.offset))
+                .filter(|(id, _)| ids.contains(id))
+                .for_each(|(id, start)| mirrors.note_named_start(id, start));
+        }
+        (_, Response::Fetch(fetched)) => {
+            for (topic, it) in rows(&fetched.topics) {
+                mirrors.note_fetched_start(id_of(topic, it.index), it.log_start_offset);
+            }
+        }
+        _ => {}
+    }
+}
+
 impl Script for MirrorProcess {
     fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
         let is_chaos = cx.history.phase == Phase::Chaos;
@@ -104,7 +133,7 @@ impl Script for MirrorProcess {
         self.unsent.extend(copier.poll(now));
         let count = Some(self.unsent.len() as u64).filter(|it| *it > 0)?;
         let (channel, request) = self.unsent.swap_remove(cx.draw.below(count) as usize);
-        self.sent = Some(channel);
+        self.sent = Some((channel, request.clone()));
         Some(self.outgoing(channel, request, cx))
     }
 
@@ -122,9 +151,8 @@ impl Script for MirrorProcess {
                 .partitions_of(&source.name)
                 .into_iter()
                 .any(has_lost);
-            // Clients may see a log start that is not acknowledged yet, and that falls back later.
             let has_returned = matches!(*stop, Stop::Differs(index, Difference::Only(Side::Source, offset))
-                if cx.history.logs.get(&metadata.partition(&source.name, index)).is_some_and(|it| offset < it.requested_start));
+                if cx.history.mirrors.has_returned(metadata.partition(&source.name, index), offset));
             require!(
                 cx.history.mirrors.promoted == Some(target.id)
                     || has_returned
@@ -149,14 +177,16 @@ impl Script for MirrorProcess {
                 .into_iter()
                 .try_for_each(|it| cx.allows(it, &[OffsetOutOfRange, PolicyViolation]))?;
         }
-        self.results
-            .extend(self.sent.take().map(|it| (it, Ok(response))));
+        if let Some((channel, request)) = self.sent.take() {
+            note_starts(&request, &response, cx);
+            self.results.push((channel, Ok(response)));
+        }
         Ok(true)
     }
 
     fn on_no_response(&mut self, _: &mut Context) {
         self.results
-            .extend(self.sent.take().map(|it| (it, Err("no response".into()))));
+            .extend(self.sent.take().map(|it| (it.0, Err("no response".into()))));
     }
 
     fn on_metadata(&mut self, response: &MetadataResponse) {
