@@ -45,6 +45,7 @@ RULES_IN_WORDS = re.compile("|".join([
 ]))
 NUMBERS = ("partition", "partitions", "partition_id", "offset", "partitions_count", "shift", "max_records")
 CONFIG_CHANGES = ("alterTopicConfigs", "setTopicConfig", "resetTopicConfig")
+NO_PARTITION = 40402
 numbers = count()
 # The paths of the instances that may still exist.
 instances: deque[str] = deque()
@@ -184,6 +185,9 @@ def filter_failure(context: HookContext, failure: Failure, case: Case, response:
     if isinstance(failure, EnsureResourceAvailability) and operation_id(case) == "alterTopicConfigs":
         # The topic exists. As in Confluent's proxy, the 404 is about a config that the body names.
         return " has no config " not in response.json()["message"]
+    if isinstance(failure, EnsureResourceAvailability) and "partition" not in case.path_parameters:
+        # The topic exists. The 404 is about a partition that the body or the query names.
+        return bool(response.json()["error_code"] != NO_PARTITION)
     # DELETE on the ACLs takes a filter, so their list remains. after_call checks that the matching ones are gone.
     # DELETE on a config restores its default.
     remains = operation_id(case) == "listAcls" or operation_id(case).endswith("TopicConfig")
