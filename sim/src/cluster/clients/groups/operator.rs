@@ -98,6 +98,7 @@ impl GroupOperator {
         };
         let topic = cx.draw.pick(&FEEDS[..2]);
         let index = cx.draw.below(3) as i32;
+        let pair = [index, (index + 1) % 3];
         let groups = vec![group.to_string()];
         let request = match cx.draw.below(24) {
             0 if cx.draw.chance(1, 3) => grow(cx)?,
@@ -119,14 +120,17 @@ impl GroupOperator {
                 group_id: group.into(),
                 topics: vec![TopicOffsetDelete {
                     name: topic.into(),
-                    partitions: vec![PartitionIndex { index }],
+                    partitions: pair.map(|index| PartitionIndex { index }).into(),
                 }],
             }),
             11..=18 => Request::OffsetCommit(commit(
                 group,
                 &[
-                    (topic, index),
-                    (topic, (index + 1) % 3),
+                    (FEEDS[0], 0),
+                    (FEEDS[0], 1),
+                    (FEEDS[0], 2),
+                    (FEEDS[1], pair[0]),
+                    (FEEDS[1], pair[1]),
                     (OWN_TOPIC, 0),
                     (OWN_TOPIC, 1),
                     (OWN_TOPIC, 2),
