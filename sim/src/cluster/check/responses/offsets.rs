@@ -188,11 +188,10 @@ impl World {
     fn check_archive_end(&self, served: Served, timestamp: i64, offset: i64) -> Verdict {
         let Served { id, then, now, .. } = served;
         let is_right = match (offset, timestamp) {
+            (-1, _) if !served.is_always_tiered => true,
             // The archive has the offsets from the clients' start to that of the disk.
-            (-1, LATEST_TIERED) => now.archive_start.is_none_or(|it| it >= then.durable_start),
-            (-1, _) => {
-                then.archive_start.and(now.archive_start).is_none() || self.tiers.end(id).is_none()
-            }
+            (-1, LATEST_TIERED) => now.archive_start >= Some(then.durable_start),
+            (-1, _) => self.tiers.end(id).is_none(),
             _ => {
                 let end = offset + i64::from(timestamp == LATEST_TIERED);
                 end >= *served.starts().start()

@@ -16,6 +16,8 @@ pub struct Served {
     /// The lowest and the highest start in that time, if the replica has had an archive. The start of an archive goes with
     /// it, before the disk may have followed.
     tiered_starts: Option<(i64, i64)>,
+    /// Whether the replica has had an archive for all of that time. Tiering may go off and on again during one request.
+    pub is_always_tiered: bool,
 }
 
 impl Served {
@@ -32,6 +34,7 @@ impl Served {
             then,
             now: since.last().map_or(then, |it| it.1),
             tiered_starts: is_tiered.then(starts).flatten(),
+            is_always_tiered: all().all(|it| it.archive_start.is_some()),
         }
     }
 
