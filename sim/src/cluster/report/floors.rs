@@ -8,7 +8,7 @@ use seedlog_core::api::*;
 use crate::cluster::check::security::COUNTERS;
 use crate::cluster::scenario::plan::{Cue, FEATURE_COUNTERS, Kind};
 
-/// The minimum counts for forty seeds. Each is well below the usual count.
+/// The minimum counts for forty seeds. Each is at most four fifths of the usual count.
 const FLOORS: &[(&str, u64)] = &[
     ("abuse-refused", 50),
     ("acknowledged", 6_000),

@@ -153,10 +153,10 @@ impl World {
         let inherited = self.tiers.adopted(id, archived.archive);
         for (header, batch) in &batches {
             let base = header.base_offset;
-            // After a recovery, the survivor's own batch may span the start, and begin where a deleted one did.
+            // After a recovery, the survivor's own batch may span the object's start, and begin where a deleted one did.
             let adopted = inherited
                 .and_then(|it| it.batches.get(&base))
-                .filter(|it| it.0.next_offset() > archived.pointer.start);
+                .filter(|it| it.0.next_offset() > entry.start);
             let known = archived.batches.get(&base).or(adopted);
             require!(
                 known.is_none_or(|it| it.1 == batch),
