@@ -248,6 +248,8 @@ impl Queue {
             acquired.push(span.range.clone());
             true
         });
+        // Dead letters keep their counts. A loaded queue still saves before they leave, which fences an earlier leader.
+        self.changes = self.changes.max((!acquired.is_empty()).into());
         if is_complete && offsets.contains(&self.end) && !budget.takes_dead_letters {
             let unopened = len(&(self.end..offsets.end));
             let (wanted, places) = (

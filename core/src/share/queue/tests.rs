@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::contract::QueueReport;
+use crate::contract::{DeadLetter, QueueReport};
 use crate::ids::ConnId;
 use crate::image::Image;
 
@@ -244,6 +244,32 @@ impl Pair {
         });
         each.collect()
     }
+}
+
+#[test]
+fn a_loaded_queue_saves_before_dead_letters_leave() {
+    let letters = OpenRange {
+        offsets: 3..5,
+        count: 1,
+        dead_letter: Some(DeadLetter::Rejected),
+    };
+    let value = QueueValue {
+        end: 5,
+        open: QueueValue::encode_ranges([&letters].into_iter()),
+        ..Default::default()
+    };
+    let mut queue = Queue::load(&value).unwrap();
+    let config = ShareConfig::of(&Image::default(), "g");
+    let budget = Budget {
+        records: 10,
+        takes_dead_letters: true,
+        ..Budget::default()
+    };
+    let plan = queue.plan(0, 5, &budget, &config).unwrap();
+    assert_eq!(queue.changes(), 0);
+    let (acquired, _) = queue.acquire(0..5, &plan, &budget, FETCH, &config);
+    assert_eq!(acquired, [letters]);
+    assert!(queue.changes() > 0);
 }
 
 proptest! {
