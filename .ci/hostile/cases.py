@@ -175,7 +175,8 @@ def wide(broker, full):
     parts = array([struct.pack(">ii", partition, len(data)) + data for partition in range(9_800)])
     topics = array([text(f"crowded-{number}") + parts for number in range(5)])
     asked = frame(0, 3, 1, text(None) + struct.pack(">hi", 1, 30_000) + topics)
-    made = [connect(broker.port, timeout=60) for _ in range(20 if full else 4)]
+    # The timeout only ends a hang. A request may wait until the disk has written all partitions behind several times.
+    made = [connect(broker.port, timeout=300) for _ in range(20 if full else 4)]
     answered = []
 
     def attack(connection):
@@ -184,7 +185,7 @@ def wide(broker, full):
             answered.append(len(answer(connection)[1]))
     threads = [in_background(lambda c=connection: attack(c)) for connection in made]
     for thread in threads:
-        thread.join(60)
+        thread.join()
     assert len(answered) == 3 * len(made), f"{len(answered)} answers"
     return f"{len(made)} clients that produced to 49,000 partitions three times"
 
