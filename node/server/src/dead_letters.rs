@@ -24,12 +24,12 @@ use seedlog_handle::event::{Event, Query};
 use seedlog_net::consumer::{ReadLimits, TopicPartition};
 use seedlog_net::dead_letters::{Action, Warning, Writer};
 use seedlog_net::proxy::TIMEOUT_MS;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep_until};
 use tracing::Level;
 
-/// The least time between two reads of the configs, which go through all groups.
+/// How long a writer that gets no response waits before it reads changed configs. A read goes through all groups.
 const CONFIGS_KEPT: Duration = Duration::from_millis(100);
 const READ_LIMITS: ReadLimits = ReadLimits {
     decompress: |attributes, records| plain(attributes, records, PLAIN_BATCH_MAX).ok(),
@@ -53,6 +53,20 @@ async fn configs(handle: &Handle) -> Option<BTreeMap<String, DeadLetterConfig>> 
         .send(Event::Query(Query::DeadLetterConfigs(sender)))
         .ok()?;
     configs.await.ok()
+}
+
+/// Passes the newest configs to the writer. Returns when to try again, if the broker has no metadata yet.
+async fn update_configs<T>(
+    handle: &Handle,
+    changes: &mut watch::Receiver<T>,
+    writer: &mut Writer,
+) -> Option<Instant> {
+    changes.mark_unchanged();
+    let Some(all) = configs(handle).await else {
+        return Some(Instant::now() + CONFIGS_KEPT);
+    };
+    writer.set_configs(all);
+    None
 }
 
 async fn send(
@@ -125,13 +139,16 @@ async fn run(brokers: Rc<Brokers>, mut writer: Writer, label: Option<NodeId>) {
             .next_deadline()
             .map(|it| Instant::now() + clock::until(it));
         tokio::select! {
-            Some(Ok((token, response))) = requests.join_next() => writer.responded(now(), token, response),
+            Some(Ok((token, response))) = requests.join_next() => {
+                // The response may show a letter that is newer than the writer's configs.
+                if configs_due.is_some() || changes.has_changed().unwrap_or(false) {
+                    configs_due = update_configs(handle, &mut changes, &mut writer).await;
+                }
+                writer.responded(now(), token, response);
+            }
             Ok(()) = changes.changed(), if configs_due.is_none() => configs_due = Some(Instant::now() + CONFIGS_KEPT),
             () = sleep_until(configs_due.unwrap_or_else(Instant::now)), if configs_due.is_some() => {
-                changes.mark_unchanged();
-                let all = configs(handle).await;
-                configs_due = all.is_none().then(|| Instant::now() + CONFIGS_KEPT);
-                all.into_iter().for_each(|it| writer.set_configs(it));
+                configs_due = update_configs(handle, &mut changes, &mut writer).await;
             }
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
         }

@@ -166,6 +166,14 @@ impl Reporter {
         }
     }
 
+    /// The effects of a turn are about to leave. A change of the metadata is announced before any response shows it.
+    pub fn before_effects(&self, shard: &Shard) {
+        let image = shard.image().filter(|_| shard.config().is_quorum());
+        if image.is_some_and(|it| !self.metadata.has_seen(it)) {
+            self.status.record_change();
+        }
+    }
+
     /// A turn has ended with these events.
     pub fn turn(&mut self, shard: &Shard, now: Instant, notes: &[ShardEvent]) {
         let config = shard.config();
@@ -239,7 +247,6 @@ impl Reporter {
         );
         self.status.outage.send_replace(outage);
         if let Some(image) = image {
-            self.status.record_change();
             let mut others = image.members().keys().filter(|it| **it != me);
             let has_others = others.any(|it| image.unfenced(*it).is_some_and(|it| it.is_broker));
             self.status.has_other_brokers.store(has_others, Relaxed);

@@ -653,6 +653,7 @@ impl ShardLoop {
 
     /// Dispatches the effects of a turn. Returns the halt, if the shard has halted.
     fn dispatch_effects(&mut self, now: Now, out: &mut Effects) -> Option<Halt> {
+        self.reporter.before_effects(&self.shard);
         for op in out.disk.drain(..) {
             if let Some(counters) = &mut self.reporter.counters {
                 counters.syncs.begin(&op, || mono(self.started));

@@ -122,6 +122,33 @@ fn a_missing_topic_is_created_unless_the_cluster_forbids_that() {
 }
 
 #[test]
+fn no_letter_goes_to_a_topic_that_the_group_left_before_the_reject() {
+    const JOBS: usize = 40;
+    let site = Site::new("dead-letters-moved");
+    let (broker, webs) = with_jobs(&site, 1, COPIES);
+    let more = String::from_iter((4..JOBS).map(|it| format!("{it}\n")));
+    client_with(&broker, &words("produce t"), more.as_bytes());
+    for job in 0..JOBS {
+        run(&broker, &format!("topic create dlq.{job}"));
+    }
+    for job in 0..JOBS {
+        let config = format!("errors.deadletterqueue.topic.name=dlq.{job}");
+        run(&broker, &format!("group config g {config}"));
+        acknowledge(&webs[0], "reject", &receive(&webs[0], 1)).ok();
+    }
+    wait_for_output(&broker, "group describe g", &format!("start={JOBS} open=0"));
+    let mut written = 0;
+    for topic in 0..JOBS {
+        for job in run(&broker, &format!("consume dlq.{topic} --until-end")).lines() {
+            let job: usize = job.parse().expect("a number");
+            assert!(job <= topic, "job {job} is in dlq.{topic}");
+            written += 1;
+        }
+    }
+    assert!(written >= JOBS, "{written} letters");
+}
+
+#[test]
 fn a_record_cannot_forge_the_origin_of_its_letter() {
     let site = Site::new("dead-letters-forged");
     let (broker, webs) = with_jobs(&site, 1, COPIES);
