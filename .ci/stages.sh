@@ -52,7 +52,6 @@ campaign() {
 }
 
 stage planted all_but_pages "bugs of the node's disk path" 'test_build; lines "\| found$" 11 bugs 600 .ci/planted/run'
-stage released all_but_pages "the last releases' tests and examples, against today's libraries" 'held 2 releases 1200 .ci/released/run'
 
 stage symbols all_but_pages "the release build has no interposed clock and no planted bug" symbols
 symbols() {
@@ -108,7 +107,7 @@ power() {
 stage groups all_but_pages "groups and compaction with real clients" 'broker; held 16 stories 900 .ci/groups/run'
 stage cluster all_but_pages "three brokers that fail in turn, and network cuts, under real clients" \
   'test_build; broker; held 19 "stories and kinds of faults" 900 .ci/cluster/run'
-stage upgrade all_but_pages "rolling upgrades from older releases, and back" 'test_build; broker; held 2 stories 1800 .ci/cluster/rolling'
+stage upgrade all_but_pages "rolling upgrades from older releases, and back" 'test_build; broker; held 3 stories 2400 .ci/cluster/rolling'
 stage compose everything "compose.yaml, the image's command, the Kubernetes manifests and the systemd unit, in namespaces" \
   'broker; held 24 steps 600 .ci/compose/run'
 stage docs everything "the commands of README.md and docs" 'test_build; broker; held 40 blocks 600 .ci/docs/run'

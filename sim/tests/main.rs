@@ -3,7 +3,6 @@
 mod campaigns;
 mod determinism;
 mod nodes;
-mod released;
 mod scenario_files;
 mod seed_count;
 mod seeds;

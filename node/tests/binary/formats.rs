@@ -7,10 +7,10 @@ use std::process::Stdio;
 use serde_json::json;
 
 use crate::access::assert_fails;
-use crate::cluster::logged;
+use crate::cluster::{address, logged};
 use crate::command_config::{config, login};
 use crate::http::web::{Web, column};
-use crate::operate::run;
+use crate::operate::{run, wait_for_output};
 use crate::process::*;
 use crate::security::Site;
 
@@ -38,7 +38,7 @@ fn every_saved_directory_is_checked_read_and_written_to() {
         .filter(|it| it.path().is_dir());
     let names = entries.map(|it| it.file_name().to_string_lossy().into_owned());
     // These have other contents. `migration.rs` tests the first.
-    let others = ["2-killed", "3-transactions", "3-queues"];
+    let others = ["2-killed", "3-transactions", "3-queues", "3-cluster"];
     let names = Vec::from_iter(names.filter(|name| !others.contains(&name.as_str())));
     assert!(names.contains(&"2".to_string()));
     for name in names {
@@ -141,4 +141,55 @@ fn saved_share_groups_keep_their_queues_and_configs() {
     }
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
+}
+
+/// Starts the three nodes of `3-cluster`, at other addresses than they had.
+fn start_saved_cluster(site: &Site) -> [Broker; 3] {
+    fs::rename(copy_of("3-cluster", "opened"), site.0.join("data")).expect("moved");
+    site.write("key", &"k".repeat(32));
+    let peer = |id: usize| address(9700 + id);
+    let voters = [1, 2, 3].map(|id| format!("{id}@{}", peer(id))).join(",");
+    let each = [1, 2, 3].map(|id| {
+        let out = output_of(seedlog().arg("check").arg(site.0.join(format!("data/{id}"))));
+        assert!(out.status.success(), "{out:?}");
+        let line = format!(
+            "start --node-id {id} --data data/{id} --peer-listen {} --voters {voters} --cluster-key-file key \
+             --remote-store data/remote --listener sasl://127.0.0.1:0?sasl=SCRAM-SHA-256 \
+             --listener http://127.0.0.1:0?sasl=PLAIN&registry",
+            peer(id)
+        );
+        spawned(seedlog().args(words(&line)).current_dir(&site.0).stderr(Stdio::piped()))
+    });
+    each.map(ready)
+}
+
+#[test]
+fn a_saved_cluster_keeps_its_archive_mirror_schemas_groups_and_users() {
+    let site = Site::new("saved-cluster");
+    let [mut broker, _second, _third] = start_saved_cluster(&site);
+    let url = logged(&mut broker.process, "url=http://");
+    let broker = &broker;
+    let [admin, reader] = ["admin", "reader"].map(|it| {
+        let password = format!("{it}'s password");
+        config(&site, it, &login("SCRAM-SHA-256", it, &password))
+    });
+    let ask = |line: &str| run(broker, &format!("{line} {admin}"));
+    wait_for_output(broker, &format!("cluster health {admin}"), "healthy");
+    for (topic, last) in [("tiered", 100), ("copied", 10), ("single", 5)] {
+        let lines = String::from_iter((1..=last).map(|it| format!("{it}\n")));
+        assert_eq!(ask(&format!("consume {topic} --until-end")), lines);
+    }
+    assert!(ask("topic describe tiered").contains("local_start=100"));
+    assert!(ask("mirror status").contains("copied"));
+    assert!(ask("group describe billing").contains("lag=1"));
+    assert!(ask("group describe workers").contains("start=2 open=0 lag=1"));
+    let letter = ask("consume dlq.workers --until-end -o json");
+    assert!(letter.contains(r#""__dlq.errors.offset","1""#), "{letter}");
+    let record = run(broker, &format!("consume orders --until-end {reader}"));
+    assert_eq!(record, "\0\0\0\0\x01\x0e\n");
+    let refused = format!("consume jobs --until-end {reader}");
+    assert_fails(broker, &refused, 1, "TOPIC_AUTHORIZATION_FAILED");
+    let web = Web::at(url.trim()).with("Authorization: Basic YWRtaW46YWRtaW4ncyBwYXNzd29yZA==");
+    let schema = web.get("/schemas/ids/1").ok();
+    assert!(schema["schema"].to_string().contains("Order"), "{schema}");
 }
