@@ -177,7 +177,7 @@ def groups(viewer: Viewer, shop: Shop) -> None:
 
 def queues(viewer: Viewer, shop: Shop) -> None:
     run, queue = shop.cluster.seedlog, f"{viewer.url}/queues/mailers"
-    run("consume", "archive", "--queue", "mailers", "-n", "30")
+    run("consume", "archive", "--queue", "mailers", "--accept-loss", "-n", "30")
     run("group", "config", "mailers", "share.record.lock.duration.ms=600000",
         "errors.deadletterqueue.topic.name=dlq.mail", "errors.deadletterqueue.copy.record.enable=true")
     [job] = viewer.page.request.post(f"{queue}/topics/archive/receive?timeout=30000").json()

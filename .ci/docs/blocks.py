@@ -4,7 +4,6 @@ Every command must succeed, and the next block follows once all that a block's `
 """
 import os
 import re
-import select
 import subprocess
 import sys
 import tempfile
@@ -13,17 +12,19 @@ import time
 END = "the block is over"
 
 
-def paste(shell, block):
+def paste(shell, output, block):
     """What is wrong with this block, or None."""
     wanted, seen = re.findall(r"# prints: (.*)", block), ""
     # In braces the shell reads all of it before a command can.
     os.write(shell.stdin.fileno(), f"{{\n{block}}} </dev/null; echo {END}\n".encode())
     goes_on, until = re.search(r" &( |$)", block, re.M), time.monotonic() + 120
     while END not in seen or (goes_on and not all(it in seen for it in wanted)):
-        ready = select.select([shell.stdout], [], [], max(0, until - time.monotonic()))[0]
-        more = ready and os.read(shell.stdout.fileno(), 1 << 16)
-        if not more:
+        has_ended = shell.poll() is not None
+        more = output.read()
+        if time.monotonic() > until or (has_ended and not more):
             return f"it fails or hangs after:\n{seen}"
+        if not more:
+            time.sleep(0.02)
         seen += more.decode(errors="replace")
     return next((f"{it!r} is not in:\n{seen}" for it in wanted if it not in seen), None)
 
@@ -31,11 +32,13 @@ def paste(shell, block):
 def verdicts(blocks):
     """Those of the blocks up to the first that is wrong."""
     command = ["unshare", "--net", "--pid", "--kill-child", "--mount-proc", "bash", "-c", "ip link set lo up && exec bash -e"]
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
-        shell = subprocess.Popen(command, cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    # The output is a file, because a consumer in a group refuses a pipe.
+    with (tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, tempfile.NamedTemporaryFile("ab") as written,
+          open(written.name, "rb", buffering=0) as output):
+        shell = subprocess.Popen(command, cwd=folder, stdin=subprocess.PIPE, stdout=written, stderr=subprocess.STDOUT)
         found = []
         while len(found) < len(blocks) and not any(found):
-            found.append(paste(shell, blocks[len(found)]))
+            found.append(paste(shell, output, blocks[len(found)]))
         shell.kill()
         shell.wait()
         return found

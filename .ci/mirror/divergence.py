@@ -16,7 +16,7 @@ def run(binary: str, folder: Path) -> None:
             output([binary, *words, "-b", source.addresses], text)
 
         def write(topic: str, key: str, value: str | None) -> None:
-            on_source("produce", topic, "--format=json", text=json.dumps({"key": key, "value": value, "partition": 0}))
+            on_source("produce", topic, "--format=json", "--partition=0", text=json.dumps({"key": key, "value": value}))
 
         def has_dropped_tombstone() -> bool:
             write("table", "filler", "Kafka compacts no active segment")

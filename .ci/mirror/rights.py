@@ -50,8 +50,8 @@ def run(binary: str, folder: Path) -> None:
         seedlog("old-admin", "acl", "add", "--allow=app-1", "--topic=orders", "--operation=read")
         seedlog("old-admin", "group", "config", "workers", "share.auto.offset.reset=earliest")
         seedlog("old-admin", "produce", "orders", "--partition=0", text="1\n2\n3\n4\n")
-        assert seedlog("old-admin", "consume", "orders", "--group=billing", "-n", "3") == "1\n2\n3\n"
-        assert seedlog("old-admin", "consume", "orders", "--queue=workers", "-n", "4") == "1\n2\n3\n4\n"
+        assert seedlog("old-admin", "consume", "orders", "--group=billing", "--accept-loss", "-n", "3") == "1\n2\n3\n"
+        assert seedlog("old-admin", "consume", "orders", "--queue=workers", "--accept-loss", "-n", "4") == "1\n2\n3\n4\n"
         seedlog("old-admin", "topic", "trim", "orders", "--to=1", "--partition=0", "--execute")
         # Kafka answers a Fetch beyond the quota without any partition.
         seedlog("old-admin", "bench", "produce", "large", "--total=1MB", "--partitions=4", "--batch-size=16KiB")
@@ -69,6 +69,6 @@ def run(binary: str, folder: Path) -> None:
             assert "seedlog:" not in copying.printed(), copying.printed()
         seedlog("new-admin", "produce", "orders", "--partition=0", text="5\n")
         for kind, rest in ("--group=billing", "4\n5\n"), ("--queue=workers", "5\n"):
-            assert seedlog("new-admin", "consume", "orders", kind, "--until-end") == rest, kind
+            assert seedlog("new-admin", "consume", "orders", kind, "--accept-loss", "--until-end") == rest, kind
         assert "earliest" in seedlog("new-admin", "group", "config", "workers")
     held("the manual's rights move records, a start, a group, a share group and an ACL, over TLS with logins")

@@ -96,7 +96,7 @@ def traffic(prometheus: Prometheus) -> None:
     assert attempt("topic create clicks").returncode == 1
     becomes_healthy(prometheus)
     seedlog("produce clicks", "click\n" * 2_000)
-    assert seedlog("consume clicks -g readers --until-end").count("\n") == 2_000
+    assert seedlog("consume clicks -g readers --accept-loss --until-end").count("\n") == 2_000
     query = 'sum(seedlog_topic_records_out_total{topic="clicks"})'
     wait_until("the consumed records in the metrics", lambda: sum(prometheus.values(query)) >= 2_000)
     assert logged([ONE], "admin_request", api="CreateTopics", result="ok")["client_id"] == "seedlog-cli"
@@ -111,7 +111,7 @@ def a_lagging_group(prometheus: Prometheus) -> None:
     health("group-lag", "readers (", "--max-lag 100")
     prometheus.wait_for_alert("SeedlogGroupLagging", group="readers")
     logged(NODES, "group_lagging", group="readers", level="WARN")
-    seedlog("consume clicks -g readers --until-end")
+    seedlog("consume clicks -g readers --accept-loss --until-end")
     logged(NODES, "group_caught_up", group="readers")
     becomes_healthy(prometheus)
     held("a lagging group")
@@ -168,7 +168,7 @@ def a_broker_down(prometheus: Prometheus) -> None:
     seedlog("topic create lonely -p 1 -r 1")
     seedlog("cluster reassign lonely --replicas 3 --wait")
     seedlog("produce lonely", "click\n")
-    seedlog("consume lonely -g loners --until-end")
+    seedlog("consume lonely -g loners --accept-loss --until-end")
     THREE.broker.stop(signal.SIGKILL)
     health("broker-down", "broker 3")
     health("offline", "lonely/0")

@@ -22,7 +22,7 @@ def main(*binaries: str) -> None:
                 broker.seedlog("produce", "both", "--transactional-id", "writer", text=new)
                 written += new
                 assert broker.seedlog("consume", "both", "--until-end") == written
-                assert broker.seedlog("consume", "both", "--until-end", "--group", "reader") == new
+                assert broker.seedlog("consume", "both", "--until-end", "--group", "reader", "--accept-loss") == new
                 broker.stop(ending)
             output([binaries[1 - turn % 2], "check", str(broker.data)])
     held("each binary opens the other's directory after a kill and after a stop, with its transactions and its group")

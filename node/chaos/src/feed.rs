@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::process::Stdio;
 use std::time::Duration;
 
+use seedlog_base::config::encoding::UTF8_MARK;
 use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
 use tokio::sync::watch;
@@ -57,6 +58,9 @@ impl Feeder {
             } else {
                 "json"
             },
+            // The file is the topic's only source, and the topic lives for one run.
+            "--keep-partitions",
+            "--allow=falling-offsets,several-topics,early-timestamps,old-records,new-timestamps",
             "-b",
             &admin.0.join(","),
             "--",
@@ -83,14 +87,16 @@ impl Feeder {
 
     /// Adds the way out to the producer's complaint about a line of the file.
     fn explain(&self, complaint: String) -> String {
+        // The producer names its own flags.
+        let advice = [", and `produce ", "; --raw "].map(|it| complaint.find(it));
+        let cause = &complaint[..advice
+            .into_iter()
+            .flatten()
+            .min()
+            .unwrap_or(complaint.len())];
         if self.feed.is_lines || !complaint.contains(" of the input: ") {
-            return complaint;
+            return cause.into();
         }
-        // The producer names its own flag.
-        let cause = complaint
-            .split(", and `produce ")
-            .next()
-            .unwrap_or_default();
         format!(
             "{cause}\n`--feed-format lines` takes each line as a value, and so does `format=lines` in a story"
         )
@@ -124,7 +130,8 @@ impl Feeder {
                 break;
             }
             // A query cannot print an empty value.
-            let is_blank = is_line_start && matches!(&line[..], b"\n" | b"\r\n");
+            let unmarked = line.strip_prefix(UTF8_MARK).filter(|_| number == 0);
+            let is_blank = is_line_start && matches!(unmarked.unwrap_or(&line), b"\n" | b"\r\n");
             is_line_start = line.ends_with(b"\n");
             if is_blank && self.feed.is_lines {
                 continue;

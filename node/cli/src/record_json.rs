@@ -22,6 +22,10 @@ type Headers = Vec<(String, Option<Bytes>)>;
 pub enum JsonError {
     #[error("byte {position} is not UTF-8; save the file as UTF-8")]
     NotUtf8 { position: usize },
+    #[error(
+        "the line has zero bytes, as UTF-16 without a byte order mark does; save the file as UTF-8"
+    )]
+    ZeroBytes,
     #[error("expected a JSON object")]
     NotAnObject,
     #[error("expected a JSON object; `jq -c '.[]'` turns an array into lines")]
@@ -240,11 +244,29 @@ impl Parsed {
     }
 }
 
+fn as_text(line: &[u8]) -> Result<&str, JsonError> {
+    if line.contains(&0) {
+        return Err(JsonError::ZeroBytes);
+    }
+    str::from_utf8(line).map_err(|it| JsonError::NotUtf8 {
+        position: it.valid_up_to() + 1,
+    })
+}
+
+/// Finds the faults of a line that come from the way in which its file was saved.
+pub fn check_saved(json: &[u8]) -> Result<(), JsonError> {
+    let text = as_text(json)?;
+    match serde_json::from_str::<IgnoredAny>(text) {
+        Err(error) if error.is_eof() && text.trim_start().starts_with(['{', '[']) => {
+            Err(JsonError::Unterminated)
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Parses one line. A key or value that `has_subject` stays JSON, for its schema.
 pub fn parse(line: &[u8], has_subject: [bool; 2]) -> Result<Parsed, JsonError> {
-    let line = std::str::from_utf8(line).map_err(|e| JsonError::NotUtf8 {
-        position: e.valid_up_to() + 1,
-    })?;
+    let line = as_text(line)?;
     // Serde would take an array too, with its elements as the fields in their order.
     match line.trim_start().chars().next() {
         Some('{') => {}
@@ -252,11 +274,9 @@ pub fn parse(line: &[u8], has_subject: [bool; 2]) -> Result<Parsed, JsonError> {
         _ => return Err(JsonError::NotAnObject),
     }
     let object: Object = serde_json::from_str(line).map_err(|error| {
-        if error.is_eof() {
-            JsonError::Unterminated
-        } else {
-            JsonError::Fields(error)
-        }
+        check_saved(line.as_bytes())
+            .err()
+            .unwrap_or(JsonError::Fields(error))
     })?;
     let unnamed = object
         .schema_error

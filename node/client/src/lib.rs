@@ -31,6 +31,7 @@ pub mod resend;
 pub mod routing;
 pub mod security;
 mod stream;
+pub mod time;
 pub mod topics;
 pub mod transactions;
 pub mod trouble;

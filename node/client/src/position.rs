@@ -1,61 +1,22 @@
 //! A position in a topic, as the command line and the HTTP API accept it, and its resolution to offsets.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::str::FromStr;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use seedlog_core::api::TopicMetadata;
 
 use crate::error::{ClientError, ClientErrorKind, TimeAsOffset};
 use crate::routing::Client;
+use crate::time::{Time, Zone, starts_with_date};
 use crate::topics::{EARLIEST, Isolation, LATEST, offsets};
 
-const EXPECTED: &str = "expected start, end, an offset, -N for the last N, an age (10m, 2h, 3days) or a time in UTC \
+const EXPECTED: &str = "expected start, end, an offset, -N for the last N, an age (10m, 2h, 3days) or a time \
                         (2026-12-19T18:00:00Z)";
-/// The years 2001 to 2099, in seconds since 1970.
-const PLAUSIBLE_SECONDS: Range<u64> = 1_000_000_000..4_102_444_800;
 
-/// Reads digits such as 20261219, 202612191800 or 20261219180000.
-fn compact_date(digits: &str) -> Option<SystemTime> {
-    let all = [8, 12, 14]
-        .contains(&digits.len())
-        .then(|| format!("{digits:0<14}"))?;
-    let [month, day, hour, minute, second] = [4, 6, 8, 10, 12].map(|at| &all[at..at + 2]);
-    humantime::parse_rfc3339(&format!(
-        "{}-{month}-{day}T{hour}:{minute}:{second}Z",
-        &all[..4]
-    ))
-    .ok()
-}
-
-/// The time that a number is as seconds, ms, µs or ns since 1970, or as a compact date, if that time is plausible.
+/// The time that a number seems to be. See [`Time::of_number`].
 pub fn as_time(number: i64) -> Option<SystemTime> {
-    let number = u64::try_from(number).ok()?;
-    let units = [
-        Duration::from_secs,
-        Duration::from_millis,
-        Duration::from_micros,
-        Duration::from_nanos,
-    ];
-    let date = compact_date(&number.to_string()).and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-    let mut readings = units.into_iter().map(|it| it(number)).chain(date);
-    let since_1970 = readings.find(|it| PLAUSIBLE_SECONDS.contains(&it.as_secs()))?;
-    Some(UNIX_EPOCH + since_1970)
-}
-
-/// Parses a time with `Z`, or with an offset such as `+02:00`, `+0200` or `+02`.
-pub fn rfc3339_as_ms(text: &str) -> Option<i64> {
-    let (local, zone) = text.split_at(text.rfind(['Z', '+', '-'])?);
-    let hours_and_minutes = match zone.replace(':', "") {
-        zone if zone == "Z" => 0,
-        zone if [3, 5].contains(&zone.len()) => format!("{zone:0<5}").parse::<i64>().ok()?,
-        _ => return None,
-    };
-    let (hours, minutes) = (hours_and_minutes / 100, hours_and_minutes % 100);
-    let local = humantime::parse_rfc3339(&format!("{local}Z")).ok()?;
-    let local_ms = local.duration_since(UNIX_EPOCH).ok()?.as_millis() as i64;
-    (hours.abs() < 24 && minutes.abs() < 60).then_some(local_ms - (60 * hours + minutes) * 60_000)
+    Some(UNIX_EPOCH + Time::of_number(number)?.since_1970().unsigned_abs())
 }
 
 /// A position in each partition of a topic.
@@ -74,6 +35,36 @@ pub enum Position {
 }
 
 impl Position {
+    /// Parses an argument of the command line.
+    pub fn typed(text: &str) -> Result<Position, String> {
+        Position::parse(text, &Zone::of_machine())
+    }
+
+    fn parse(text: &str, zone: &Zone) -> Result<Position, String> {
+        if let Ok(offset) = text.parse::<i64>() {
+            return Ok(if text.starts_with('-') {
+                Position::BeforeEnd(offset.saturating_neg())
+            } else {
+                Position::Offset(offset)
+            });
+        }
+        if let Some(time) = Time::parse(text) {
+            time.check_zone(zone)?;
+            return Ok(Position::Time(time.since_1970().as_millis().max(0) as i64));
+        }
+        match text {
+            "start" | "earliest" | "beginning" => Ok(Position::Start),
+            "end" | "latest" => Ok(Position::End),
+            _ if starts_with_date(text) => Err(format!("{EXPECTED}, but there is no such time")),
+            _ => {
+                let age = humantime::parse_duration(text).or(Err(EXPECTED))?;
+                let time = SystemTime::now().checked_sub(age).ok_or(EXPECTED)?;
+                let passed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+                Ok(Position::Time(passed.as_millis() as i64))
+            }
+        }
+    }
+
     /// Refuses an offset that is beyond all these ends and looks like a time. It would be clamped to the end, so a trim
     /// would delete every record, and a group would skip them.
     pub fn check(self, ends: impl IntoIterator<Item = i64>) -> Result<(), TimeAsOffset> {
@@ -145,40 +136,10 @@ impl Position {
 }
 
 impl FromStr for Position {
-    type Err = &'static str;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Position, &'static str> {
-        let since_1970 = |time: SystemTime| {
-            let passed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            Position::Time(passed.as_millis() as i64)
-        };
-        if let Ok(offset) = text.parse::<i64>() {
-            return Ok(if text.starts_with('-') {
-                Position::BeforeEnd(offset.saturating_neg())
-            } else {
-                Position::Offset(offset)
-            });
-        }
-        match text {
-            "start" | "earliest" | "beginning" => return Ok(Position::Start),
-            "end" | "latest" => return Ok(Position::End),
-            _ => {}
-        }
-        // humantime ignores a zone that follows a fraction of a second.
-        if text
-            .get("2026-12-19".len()..)
-            .is_some_and(|it| it.contains(['+', '-']))
-        {
-            let time = rfc3339_as_ms(&text.replacen(' ', "T", 1));
-            return time.map(|it| Position::Time(it.max(0))).ok_or(EXPECTED);
-        }
-        let ago = humantime::parse_duration(text);
-        let ago = ago.ok().and_then(|ago| SystemTime::now().checked_sub(ago));
-        let written = |text: &str| humantime::parse_rfc3339_weak(text).ok();
-        let time = ago
-            .or(written(text))
-            .or(written(&format!("{text} 00:00:00")));
-        time.map(since_1970).ok_or(EXPECTED)
+    fn from_str(text: &str) -> Result<Position, String> {
+        Position::parse(text, &Zone::UTC)
     }
 }
 
@@ -237,10 +198,7 @@ mod tests {
         ] {
             assert_eq!(text.parse(), Ok(position), "{text}");
         }
-        let (hour, now) = ("1h".parse(), "0s".parse());
-        let (Ok(Position::Time(hour)), Ok(Position::Time(now))) = (hour, now) else {
-            panic!("{hour:?} {now:?}");
-        };
+        let [hour, now] = ["1h", "0s"].map(|it| it.parse::<Position>().expect(it).timestamp());
         assert!(
             (3_600_000..3_660_000).contains(&(now - hour)),
             "{hour} {now}"
@@ -252,6 +210,9 @@ mod tests {
             "12 bananas",
             "2026-12-19T18:00:00.5 02:00",
             "2026-13-01T00:00:00Z",
+            "2027-02-30",
+            "2027-02-29T00:00:00+01:00",
+            "2026-12-19T18:00:00[Asia/Tokyo]",
         ] {
             assert!(text.parse::<Position>().is_err(), "{text}");
         }

@@ -12,7 +12,7 @@ use crate::error::{ClientError, ClientErrorKind, check_code, check_response, wit
 use crate::routing::Client;
 use crate::{call, response};
 
-/// The API key of CreateTopics, and its first version that lets the broker choose the replication factor (KIP-464).
+/// The API key of CreateTopics, and its first version that lets the broker choose the partitions and replicas (KIP-464).
 const CREATE_TOPICS: i16 = 19;
 const CHOOSES_REPLICAS: i16 = 4;
 
@@ -86,7 +86,11 @@ pub fn create_topic(
     let chooses = client.version_of(CREATE_TOPICS) >= CHOOSES_REPLICAS;
     let topic = NewTopic {
         name: name.to_string(),
-        partitions,
+        partitions: if partitions == -1 && !chooses {
+            1
+        } else {
+            partitions
+        },
         replication_factor: replication_factor.unwrap_or(if chooses { -1 } else { 1 }),
         assignments: Vec::new(),
         configs,
@@ -106,6 +110,7 @@ pub fn create_topic(
             )?;
             Ok(match topic.partitions {
                 // Older brokers do not return the number.
+                ..=0 if partitions == -1 => describe_topic(client, name)?.partitions.len() as i32,
                 ..=0 => partitions,
                 made => made,
             })

@@ -16,6 +16,8 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use seedlog_base::config::suggest::closest;
+use seedlog_client::filter::Filter;
+use seedlog_client::time::Zone;
 use seedlog_net::consumer::Isolation;
 use serde::de::DeserializeOwned;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -161,6 +163,15 @@ impl HttpRequest {
         let text = self.parameter::<String>(name, "text")?;
         let value = text.map(|it| it.parse()).transpose();
         value.map_err(|why| ApiError::invalid(format!("{name}: {why}")))
+    }
+
+    /// Gives a filter the zone of the client's clock. The console names it, because it shows local times.
+    pub fn localized(&self, filter: Option<Filter>) -> Option<Filter> {
+        let minutes = self
+            .header("seedlog-utc-offset")
+            .and_then(|it| it.parse().ok());
+        let zone = minutes.and_then(Zone::ahead_of_utc).unwrap_or(Zone::UTC);
+        filter.map(|it| it.in_zone(zone))
     }
 
     /// Refuses any parameter but these.

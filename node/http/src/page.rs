@@ -7,6 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use seedlog_client::filter::Filter;
 use serde_json::value::RawValue;
 
+use super::error::ApiError;
 use super::format::Format;
 use super::json;
 use super::shown::Shown;
@@ -183,16 +184,16 @@ impl Page {
     }
 
     /// Adds a record. Returns false if it does not fit.
-    pub fn add(&mut self, topic: &str, index: i32, shown: &Shown) -> bool {
+    pub fn add(&mut self, topic: &str, index: i32, shown: &Shown) -> Result<bool, ApiError> {
         let record = &shown.record;
-        if !self.is_full() && self.filter.as_ref().is_some_and(|it| !it.matches(record)) {
+        if !self.is_full() && !shown.passes(self.filter.as_deref(), topic, index)? {
             self.skipped_bytes += shown.stored_bytes;
-            return true;
+            return Ok(true);
         }
         let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
         if self.is_full() || (!self.is_empty() && size > self.bytes_left) {
             self.bytes_left = 0;
-            return false;
+            return Ok(false);
         }
         (self.bytes_left, self.records_left) =
             (self.bytes_left.saturating_sub(size), self.records_left - 1);
@@ -203,7 +204,7 @@ impl Page {
             (Framing::Events, false) => "\n\ndata: ",
         });
         self.put_record(topic, index, shown);
-        true
+        Ok(true)
     }
 
     /// Writes the key and the value. What was decoded is compact JSON already.
@@ -308,8 +309,8 @@ mod tests {
         let mut page = Page::new(Format::Text, Framing::Events, BYTES, usize::MAX);
         page.filter = Some(Arc::new("key = a".parse().unwrap()));
         assert_eq!(
-            [(); 3].map(|()| page.add("t", 0, &record)),
-            [true, true, false]
+            [(); 3].map(|()| page.add("t", 0, &record).ok()),
+            [true, true, false].map(Some)
         );
         assert!(page.is_empty() && page.is_full());
     }

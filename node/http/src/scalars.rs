@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use seedlog_client::position::rfc3339_as_ms;
+use seedlog_client::time::Time;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error};
 use serde_json::value::RawValue;
@@ -57,7 +57,8 @@ fn seconds_as_ms(text: &str) -> Option<i64> {
 pub fn timestamp_ms(raw: &RawValue) -> Result<i64, &'static str> {
     // .NET escapes the plus sign.
     let text = serde_json::from_str::<String>(raw.get()).unwrap_or_else(|_| raw.get().into());
-    let time = seconds_as_ms(&text).or_else(|| rfc3339_as_ms(&text.to_ascii_uppercase()));
+    let written = || Time::parse(&text).filter(|it| it.has_zone());
+    let time = seconds_as_ms(&text).or_else(|| Some(written()?.since_1970().as_millis() as i64));
     time.filter(|it| (0..=TIME_MS_MAX).contains(it)).ok_or(
         "timestamp must be a time such as 2024-05-01T12:00:00Z, or seconds (not ms) since 1970",
     )

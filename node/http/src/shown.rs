@@ -1,7 +1,10 @@
 //! A record as filters test it and as responses show it.
 
+use seedlog_client::filter::{Filter, Untestable};
 use seedlog_net::records::Borrowed;
 use seedlog_schema::decoder::Decoded;
+
+use crate::error::ApiError;
 
 pub struct Shown<'a> {
     /// A key or value that was decoded is its JSON here.
@@ -34,6 +37,32 @@ impl<'a> From<Borrowed<'a>> for Shown<'a> {
 }
 
 impl<'a> Shown<'a> {
+    /// Whether this record of a partition passes the filter, if there is one. Fails if the filter cannot tell.
+    pub fn passes(
+        &self,
+        filter: Option<&Filter>,
+        topic: &str,
+        index: i32,
+    ) -> Result<bool, ApiError> {
+        let verdict = filter.map_or(Ok(true), |it| it.matches(&self.record));
+        verdict.map_err(|why| {
+            let schema_error = self.schemas.iter().flatten().find_map(|it| it.err());
+            let advice = match (&why, schema_error) {
+                (Untestable::Undecoded(_), Some(error)) => {
+                    format!("; it cannot be decoded: {error}")
+                }
+                (Untestable::Undecoded(_), None) => {
+                    "; format=decoded reads it if it has a schema".into()
+                }
+                _ => String::new(),
+            };
+            let offset = self.record.offset;
+            ApiError::invalid(format!(
+                "filter: cannot test {topic}/{index} at offset {offset}: {why}{advice}"
+            ))
+        })
+    }
+
     pub fn decoded(stored: &Borrowed<'a>, parts: &'a [Option<Decoded>; 2]) -> Shown<'a> {
         let [key, value] = parts
             .each_ref()

@@ -108,7 +108,7 @@ pub fn refusal(error: &ApiError) -> Reply {
 pub async fn open(mut http: HttpRequest, topic: &str) -> Result<Reply, ApiError> {
     http.check_spelling(&["filter", "from", "partitions", "format", "isolation"])?;
     http.client.isolation = http.isolation()?;
-    let filter = http.parsed("filter")?.map(Arc::new);
+    let filter = http.localized(http.parsed("filter")?).map(Arc::new);
     let (format, named, mut time) = (http.format()?, http.partitions()?, start_time(&http)?);
     let metadata = http.client.topic(topic, false).await?;
     let indexes = chosen(&metadata, named.clone())?;

@@ -338,8 +338,7 @@ fn the_missing_records_of_a_queue_are_traced_to_their_acknowledgements() {
                  group w share.record.lock.duration.ms=1h";
     cluster.fault(story).expect("applied");
     assert!(shell(&cluster, "$S group config w").contains("3600000"));
-    let script =
-        "seq 0 7 | $S produce t; $S consume t --queue w -n 2; printf '0\\n0\\n' | $S produce u";
+    let script = "seq 0 7 | $S produce t; $S consume t --queue w --accept-loss -n 2; printf '0\\n0\\n' | $S produce u";
     shell(&cluster, script);
     let topic_id = join_share_group(&cluster);
     let stream = TcpStream::connect(address(&cluster, leader(&cluster))).expect("connected");

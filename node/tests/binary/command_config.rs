@@ -63,7 +63,7 @@ fn a_user_gets_what_the_acls_allow_and_advice_for_the_rest() {
     );
     assert_fails(
         broker,
-        &format!("consume t -g other {al}"),
+        &format!("consume t -g other --accept-loss {al}"),
         1,
         "--group GROUP",
     );

@@ -16,7 +16,7 @@ fn what_consume_prints_as_json_produce_takes() {
     for topic in ["from", "to"] {
         client(&broker, &["topic", "create", topic, "--partitions", "3"]);
     }
-    let keyed = ["produce", "from", "--key-separator", ":", "-H", "trace=1=2"];
+    let keyed = words("produce from --key-separator : --raw -H trace=1=2");
     client_with(&broker, &keyed, b"a:1\nb:2\n\xff:\xfe\n");
     client_with(
         &broker,
@@ -55,7 +55,11 @@ fn consume_starts_at_the_given_position() {
     let data = scratch_dir("from");
     let broker = start(&data);
     let old = b"{\"value\": \"old\", \"timestamp\": 1000}\n{\"value\": \"new\"}\n";
-    client_with(&broker, &["produce", "times", "-o", "json"], old);
+    client_with(
+        &broker,
+        &words("produce times -o json --allow old-records"),
+        old,
+    );
     for (from, found) in [
         ("start", "old\nnew\n"),
         ("0", "old\nnew\n"),

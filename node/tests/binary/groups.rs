@@ -26,7 +26,7 @@ fn described_with(broker: &Broker, parts: &[&str]) -> String {
 fn member(broker: &Broker, out: impl Into<Stdio>) -> Child {
     let mut command = seedlog();
     command
-        .args(words("consume t --group g -b"))
+        .args(words("consume t --group g --accept-loss -b"))
         .arg(&broker.address);
     command
         .stdout(out)
@@ -55,7 +55,7 @@ fn a_group_goes_on_where_it_has_stopped_or_is_reset_to() {
     let lines = (0..4).map(|n| format!("{{\"value\": \"{n}\", \"timestamp\": {}}}\n", n * 1000));
     client_with(
         &broker,
-        &words("produce t -o json"),
+        &words("produce t -o json --allow old-records"),
         String::from_iter(lines).as_bytes(),
     );
     let read = || run(&broker, "consume t --group g --until-end");
@@ -97,7 +97,7 @@ fn a_member_fetches_and_commits_by_topic_id_without_metadata_requests() {
     let broker = started(&mut dev_for_groups(&data));
     client_with(&broker, &words("produce t"), b"one\n");
     let (address, requests) = watched(&broker);
-    let line = format!("consume t -g g --until-end -b {address}");
+    let line = format!("consume t -g g --accept-loss --until-end -b {address}");
     assert_eq!(output_of(seedlog().args(words(&line))).stdout, b"one\n");
     let later = requests.try_iter().skip_while(|it| it.0 != FETCH);
     let later = later.filter(|it| [FETCH, METADATA, OFFSET_COMMIT].contains(&it.0));

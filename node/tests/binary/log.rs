@@ -136,7 +136,7 @@ fn admin_requests_name_their_client_and_rebalances_their_cause() {
     let mut consumer = seedlog();
     let consumer = spawned(
         consumer
-            .args(words("consume t -g new -b"))
+            .args(words("consume t -g new --accept-loss -b"))
             .arg(&broker.address),
     );
     let joined = event(

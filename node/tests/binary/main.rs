@@ -12,6 +12,7 @@ mod command_config;
 mod commands;
 mod dev_secure;
 mod doctor;
+mod exec;
 mod export;
 mod formats;
 mod groups;

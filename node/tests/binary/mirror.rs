@@ -332,7 +332,7 @@ fn a_promotion_waits_for_the_sources_consumers_and_transactions() {
     let _mirror = pair.mirror("t");
     let mut member = seedlog();
     member
-        .args(words("consume t --group g -b"))
+        .args(words("consume t --group g --accept-loss -b"))
         .arg(&pair.source.address);
     let mut member = spawned(&mut member);
     pair.await_copy("t");

@@ -163,6 +163,11 @@ fn commands_take_patterns_filters_and_profiles() {
 }
 
 #[test]
+fn a_reader_gets_the_right_records_or_an_error() {
+    session("reading", piped);
+}
+
+#[test]
 fn a_slip_is_refused_or_gets_a_warning() {
     session("slips", piped);
 }

@@ -153,20 +153,25 @@ pub fn client(broker: &Broker, args: &[&str]) -> String {
     client_with(broker, args, &[])
 }
 
-/// Run a command with this standard input; returns its standard output.
+/// Run a command with this standard input; returns its standard output. That is a file, because a consumer in a group
+/// refuses a pipe.
 pub fn client_with(broker: &Broker, args: &[&str], input: &[u8]) -> String {
+    let path = scratch_dir(&format!("output-{:?}", std::thread::current().id()));
     let mut command = seedlog();
     command.args(args).args(["-b", &broker.address]);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.stdin(Stdio::piped());
+    command.stdout(fs::File::create(&path).expect("created"));
     let mut process = command.stderr(Stdio::piped()).spawn().expect("run");
     let _watched = watch(&process);
     let mut stdin = process.stdin.take().expect("piped");
     stdin.write_all(input).expect("read");
     drop(stdin);
     let out = process.wait_with_output().expect("ended");
+    let printed = fs::read(&path).expect("readable");
+    fs::remove_file(&path).expect("removed");
     let output = String::from_utf8_lossy(&out.stderr).into_owned();
     assert!(out.status.success(), "{args:?}: {output}");
-    String::from_utf8_lossy(&out.stdout).into_owned()
+    String::from_utf8_lossy(&printed).into_owned()
 }
 
 pub fn send(broker: &Broker, signal: &str) {

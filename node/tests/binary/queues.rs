@@ -112,8 +112,8 @@ fn the_exit_code_of_a_command_accepts_or_releases_its_job() {
     );
     assert_eq!(
         String::from_utf8_lossy(&out.stderr),
-        "seedlog: job t/0 at offset 1 has failed in attempt 1 (exit status: 3); it comes again unless that was its last\n\
-         seedlog: job t/0 at offset 1 has failed in attempt 2 (signal: 9 (SIGKILL)); it comes again unless that was its last\n"
+        "seedlog: job t/0 at offset 1 has failed in attempt 1 (exit status: 3); it comes again\n\
+         seedlog: job t/0 at offset 1 has failed in attempt 2 (signal: 9 (SIGKILL)); it comes again\n"
     );
     // A worker that dies loses neither its job nor the later ones.
     output_of(&mut executing(&site, &broker, "-n 9", "kill -KILL $PPID"));
@@ -192,7 +192,7 @@ fn from_applies_only_to_a_topic_that_the_group_has_never_read() {
     client_with(&broker, &words("produce t"), b"job\n");
     client_with(&broker, &words("produce u"), b"skipped\n");
     let script = format!(
-        "{} consume u --queue g --until-end -b {}",
+        "{} consume u --queue g --accept-loss --until-end -b {}",
         env!("CARGO_BIN_EXE_seedlog"),
         broker.address
     );
@@ -312,8 +312,11 @@ fn mistakes_about_share_groups_name_their_cause() {
     run(&broker, "consume t --group readers -n 1");
     run(&broker, "consume t --queue workers -n 1");
     for (line, cause) in [
-        ("consume t --queue readers", "readers is a consumer group"),
-        ("consume t --group workers", "share group"),
+        (
+            "consume t --queue readers --exec true",
+            "readers is a consumer group",
+        ),
+        ("consume t --group workers --exec true", "share group"),
         (
             "group reset readers --share --to 0",
             "readers is a consumer group",

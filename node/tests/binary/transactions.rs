@@ -41,7 +41,11 @@ impl Import {
         };
         import.write(line);
         let value = line.rsplit(':').next().unwrap_or(line);
-        wait_for_output(broker, "consume t --until-end", value);
+        wait_for_output(
+            broker,
+            "consume t --until-end --isolation read_uncommitted",
+            value,
+        );
         import
     }
 
@@ -77,10 +81,7 @@ fn with_topic(data: &Path) -> Broker {
 }
 
 fn committed(broker: &Broker, more: &str) -> String {
-    run(
-        broker,
-        &format!("consume t --isolation read_committed --until-end{more}"),
-    )
+    run(broker, &format!("consume t --until-end{more}"))
 }
 
 /// Markers are written after the producer has its answer.
@@ -113,7 +114,10 @@ fn an_import_is_committed_whole_or_not_at_all() {
     wait_for_committed(&broker, "a\nb\nc\nd\n");
     assert_eq!(committed(&broker, " -g g"), "a\nb\nc\nd\n");
     assert_eq!(
-        run(&broker, "consume t --until-end"),
+        run(
+            &broker,
+            "consume t --until-end --isolation read_uncommitted"
+        ),
         "bad-line\ninterrupted\nreplaced\na\nb\nc\nd\n"
     );
     assert_fails(

@@ -1,12 +1,12 @@
-//! Decodes text as editors and shells save it: with a byte order mark, or in UTF-16.
+//! Decodes text as editors and shells save it: with a byte order mark, which may name UTF-16.
 //!
-//! The input of `seedlog produce` and config files both pass through [`Decoder`]. Input that is not UTF-16 keeps its
+//! The input of `seedlog produce` and config files both pass through [`Decoder`]. Input without a mark keeps its
 //! bytes, so a record need not be text.
 
 use std::fmt;
 
-/// Bytes that show whether input without a mark is UTF-16.
-const SAMPLE_BYTES: usize = 16;
+/// The length of the longest mark.
+const MARK_BYTES_MAX: usize = 4;
 
 /// An encoding of Unicode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,16 +49,6 @@ impl Encoding {
         Some((*encoding, mark.len()))
     }
 
-    /// Without a mark, input is UTF-16 if it starts with Latin letters that each have a zero byte.
-    fn guessed(start: &[u8]) -> Encoding {
-        let sample = &start[..start.len().min(SAMPLE_BYTES)];
-        let is_latin = |unit| matches!(unit, 0x09 | 0x0a | 0x0d | 0x20..=0x7e | 0xa0..=0xff);
-        [Encoding::Utf16Le, Encoding::Utf16Be]
-            .into_iter()
-            .find(|it| sample.len() >= 4 && it.units(sample).all(is_latin))
-            .unwrap_or(Encoding::Utf8)
-    }
-
     fn units(self, bytes: &[u8]) -> impl Iterator<Item = u16> + '_ {
         bytes.as_chunks().0.iter().map(move |&pair| match self {
             Encoding::Utf16Be => u16::from_be_bytes(pair),
@@ -76,6 +66,10 @@ pub enum DecodeError {
     TruncatedUtf16,
     #[error("the text starts as UTF-16, but this line is not UTF-16")]
     InvalidUtf16,
+    #[error(
+        "the input has the byte order mark of {0}, so it cannot be split into lines of bytes; `iconv -f {0} -t UTF-8` converts it"
+    )]
+    Marked(Encoding),
 }
 
 /// A [`DecodeError`] and the line of the file where it occurred.
@@ -93,6 +87,8 @@ pub struct Decoder {
     encoding: Option<Encoding>,
     /// The first bytes, or the start of a character that the next piece completes.
     held: Vec<u8>,
+    /// The input need not be text, so nothing is converted.
+    is_bytes: bool,
 }
 
 impl Decoder {
@@ -100,7 +96,15 @@ impl Decoder {
     pub fn raw() -> Decoder {
         Decoder {
             encoding: Some(Encoding::Utf8),
-            held: Vec::new(),
+            ..Decoder::default()
+        }
+    }
+
+    /// A decoder for lines of bytes. It drops the mark of UTF-8, and refuses any other.
+    pub fn of_bytes() -> Decoder {
+        Decoder {
+            is_bytes: true,
+            ..Decoder::default()
         }
     }
 
@@ -111,11 +115,13 @@ impl Decoder {
         let is_end = piece.is_empty();
         if self.encoding.is_none() {
             // Someone who types a short line must not wait for more bytes.
-            if !is_end && self.held.len() < SAMPLE_BYTES && !self.held.contains(&b'\n') {
+            if !is_end && self.held.len() < MARK_BYTES_MAX && !self.held.contains(&b'\n') {
                 return Ok(());
             }
-            let marked = Encoding::marked(&self.held);
-            let (encoding, mark) = marked.unwrap_or_else(|| (Encoding::guessed(&self.held), 0));
+            let (encoding, mark) = Encoding::marked(&self.held).unwrap_or((Encoding::Utf8, 0));
+            if self.is_bytes && encoding != Encoding::Utf8 {
+                return Err(DecodeError::Marked(encoding));
+            }
             self.held.drain(..mark);
             self.encoding = Some(encoding);
         }
@@ -182,14 +188,12 @@ mod tests {
     #[test]
     fn every_form_gives_the_same_text_however_it_is_cut() {
         let marked = format!("\u{feff}{TEXT}");
-        let forms = [TEXT, &marked].map(|text| {
-            [
-                text.as_bytes().to_vec(),
-                utf16(text, u16::to_le_bytes),
-                utf16(text, u16::to_be_bytes),
-            ]
-        });
-        for form in forms.concat() {
+        for form in [
+            TEXT.as_bytes().to_vec(),
+            marked.as_bytes().to_vec(),
+            utf16(&marked, u16::to_le_bytes),
+            utf16(&marked, u16::to_be_bytes),
+        ] {
             for size in 1..=form.len() {
                 let (mut decoder, mut out) = (Decoder::default(), Vec::new());
                 for piece in form.chunks(size).chain([&[][..]]) {
@@ -201,11 +205,12 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_not_utf16_stay_as_they_are() {
+    fn bytes_without_a_mark_stay_as_they_are() {
         for bytes in [
             &b""[..],
             b"a",
             b"a\0",
+            b"A\0B\0C\0D\0",
             b"\xff:\xfe\n",
             b"\xef\xbb",
             &[0; 40],

@@ -1,14 +1,21 @@
-//! Runs the command of `consume --queue --exec` for one record.
+//! Runs the command of `consume --exec` for one record.
 
+use std::fmt::{self, Display};
 use std::io::Write;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
+use seedlog_net::records::Record;
+
+use super::reader::Reader;
 use crate::error::CommandError;
+use crate::record_json::Schemas;
+use crate::record_text::Printer;
 
 const SHELL: &str = "/bin/sh";
+const DELIVERY_COUNT: &str = "JOB_DELIVERY_COUNT";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// One delivery of a record.
@@ -16,9 +23,44 @@ pub struct Job<'a> {
     pub topic: &'a str,
     pub partition: i32,
     pub offset: i64,
-    pub delivery_count: i16,
-    /// The record, as `consume` would print it into a pipe.
-    pub input: Vec<u8>,
+    /// Only a queue counts deliveries.
+    pub delivery_count: Option<i16>,
+    /// The record, as `consume` would print it into a file.
+    input: Vec<u8>,
+}
+
+impl<'a> Job<'a> {
+    pub fn of(
+        reader: &'a Reader,
+        partition: i32,
+        record: &Record,
+        schemas: &Schemas,
+    ) -> Result<Job<'a>, CommandError> {
+        let printer = Printer {
+            is_terminal: false,
+            ..reader.options.printer(&reader.topic.name)
+        };
+        let mut input = Vec::new();
+        (printer.print_decoded(&mut input, partition, record, schemas))
+            .map_err(CommandError::output)?;
+        Ok(Job {
+            topic: &reader.topic.name,
+            partition,
+            offset: record.offset,
+            delivery_count: None,
+            input,
+        })
+    }
+}
+
+impl Display for Job<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "job {}/{} at offset {}",
+            self.topic, self.partition, self.offset
+        )
+    }
 }
 
 fn cannot_run(error: std::io::Error) -> CommandError {
@@ -68,7 +110,11 @@ pub fn run(
         .env("JOB_TOPIC", job.topic)
         .env("JOB_PARTITION", job.partition.to_string())
         .env("JOB_OFFSET", job.offset.to_string())
-        .env("JOB_DELIVERY_COUNT", job.delivery_count.to_string())
+        .env_remove(DELIVERY_COUNT)
+        .envs(
+            job.delivery_count
+                .map(|it| (DELIVERY_COUNT, it.to_string())),
+        )
         .stdin(Stdio::piped())
         .spawn()
         .map_err(cannot_run)?;

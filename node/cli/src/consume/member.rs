@@ -1,7 +1,7 @@
 //! The blocking driver of the group member, for `seedlog consume --group` on one topic.
 //!
 //! There is no heartbeat thread. If the output blocks for a whole session timeout, the member loses its partitions to
-//! others, and rejoins when it continues.
+//! others, and rejoins when it continues. The wait for a command of `--exec` sends heartbeats.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +28,8 @@ pub struct GroupMember {
     /// Where to start in a partition without a committed offset.
     start: Position,
     isolation: Isolation,
+    /// Whether a heartbeat during a command may have brought an assignment that is not taken yet.
+    may_have_offer: bool,
 }
 
 impl GroupMember {
@@ -45,6 +47,7 @@ impl GroupMember {
             topic,
             start,
             isolation,
+            may_have_offer: false,
         })
     }
 
@@ -54,7 +57,17 @@ impl GroupMember {
         positions.map(|(it, offset)| (it.index, *offset)).collect()
     }
 
-    pub fn advance(&mut self, positions: BTreeMap<i32, i64>) {
+    pub fn group(&self) -> &str {
+        &self.consumer.group
+    }
+
+    /// Whether the member owns this partition, and has this position in it.
+    pub fn is_at(&self, index: i32, offset: i64) -> bool {
+        let partition = TopicPartition::new(&self.topic.name, index);
+        self.consumer.positions.get(&partition) == Some(&offset)
+    }
+
+    pub fn advance(&mut self, positions: impl IntoIterator<Item = (i32, i64)>) {
         for (index, offset) in positions {
             let partition = TopicPartition::new(&self.topic.name, index);
             self.consumer.positions.insert(partition, offset);
@@ -75,6 +88,16 @@ impl GroupMember {
             }
             other => other,
         }
+    }
+
+    /// Sends a heartbeat if one is due, but gives no partition up. Otherwise its next owner would run the current record too.
+    pub fn keep_membership(&mut self, client: &mut Client) -> Result<(), ClientError> {
+        if let Some(request) = self.consumer.due_heartbeat(clock::now()) {
+            let response = self.heartbeat(client, &request)?;
+            self.consumer.heartbeat_succeeded(clock::now(), response);
+            self.may_have_offer = true;
+        }
+        Ok(())
     }
 
     /// Whether the member has its whole target assignment.
@@ -109,6 +132,9 @@ impl GroupMember {
     }
 
     fn heartbeat_if_due(&mut self, client: &mut Client) -> Result<(), ClientError> {
+        if std::mem::take(&mut self.may_have_offer) {
+            (self.consumer.member.iter_mut()).for_each(Member::heartbeat_at_once);
+        }
         while let Some(request) = self.consumer.due_heartbeat(clock::now()) {
             let response = self.heartbeat(client, &request)?;
             let topic = &self.topic;

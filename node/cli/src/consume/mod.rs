@@ -1,9 +1,13 @@
 //! `seedlog consume`: fetches the records of topics and prints them, optionally as a member of a group.
 
 mod exec;
+mod fetch;
+mod given_up;
+mod group_exec;
 mod member;
 mod options;
 mod reader;
+mod selection;
 mod share_member;
 mod worker;
 
@@ -14,68 +18,55 @@ use std::{mem, slice, thread};
 
 use indicatif::ProgressBar;
 use rustix::fs::{FileType, fstat};
-#[cfg(not(test))]
-use seedlog_base::logging::writer::report_error;
-use seedlog_client::error::{ClientError, check_code, with_retries};
-use seedlog_client::filter::Filter;
-use seedlog_client::records::{READ_LIMITS, fetch_topics_request};
-use seedlog_client::response;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{
-    EARLIEST, check_topic_id, describe_partitions, describe_topic, offsets,
-};
-use seedlog_core::api::*;
-use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::Uuid;
-use seedlog_net::consumer::{TopicPartition, read_partition};
-use seedlog_net::records::Record;
+use seedlog_client::topics::{EARLIEST, describe_topic, offsets};
 
 use crate::error::CommandError;
 use crate::group::name::find_group;
 use crate::output::{print_line, progress};
-use crate::record_json::borrowed;
 use crate::record_text::Format;
 use crate::schema::records::RecordDecoder;
 use crate::topic::names;
+use fetch::{FetchResult, fetch, skip_deleted};
+use group_exec::Execution;
 use member::GroupMember;
 pub use options::Consume;
-#[cfg(test)]
-use reader::report_error;
-use reader::{IDLE, Printed, Reader, Remedy, check_output_open, unreadable, watch_signals};
+use reader::{IDLE, Printed, Reader, check_output_open, watch_signals};
+use selection::Selection;
 
 /// The interval at which the consumer checks for added partitions.
 const METADATA_REFRESH: Duration = Duration::from_secs(30);
 
-/// The records that a fetch has returned for one partition.
-struct Fetched {
-    index: i32,
-    /// The offset after the last batch.
-    next_offset: i64,
-    records: Vec<Record>,
-}
-
-/// The result of one fetch for one topic.
-#[derive(Default)]
-struct FetchResult {
-    partitions: Vec<Fetched>,
-    /// The partitions that no longer have the requested offset.
-    out_of_range: Vec<i32>,
-    /// The first permanent error of a partition. It is reported after the other partitions are printed.
-    error: Option<ClientError>,
-    /// A partition has failed, permanently or until its repair.
-    has_failure: bool,
+fn output_type() -> FileType {
+    fstat(io::stdout()).map_or(FileType::Unknown, |it| FileType::from_raw_mode(it.st_mode))
 }
 
 /// The reader of a pipe may print to the same terminal, so only output into a file gets a bar.
 fn progress_into_file(total: Option<u64>) -> ProgressBar {
-    match fstat(io::stdout()).map(|it| FileType::from_raw_mode(it.st_mode)) {
-        Ok(FileType::RegularFile) => progress(total),
+    match output_type() {
+        FileType::RegularFile => progress(total),
         _ => ProgressBar::hidden(),
+    }
+}
+
+/// Refuses to mark records as done that nobody may have handled. Even an empty pipe proves nothing, as readers buffer.
+fn check_destination(options: &Consume) -> Result<(), CommandError> {
+    let is_member = options.group.is_some() || options.queue.is_some();
+    match (&options.exec, output_type()) {
+        (Some(command), _) => exec::check(command),
+        (None, FileType::Fifo | FileType::Socket) if is_member && !options.accept_loss => {
+            Err(CommandError::Flags(
+                "the output is a pipe or a socket, so records would count as done even if its reader never handles them; \
+                 run a command for each record with --exec, write to a file, or add --accept-loss",
+            ))
+        }
+        _ => Ok(()),
     }
 }
 
 /// Runs `consume`.
 pub fn consume(options: &Consume) -> Result<(), CommandError> {
+    check_destination(options)?;
     let registry = options
         .decode
         .then(|| options.registry.client(&options.target))
@@ -99,15 +90,9 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
         left: options.count.unwrap_or(u64::MAX),
         bar: progress_into_file(options.count),
         decoder: registry.map(RecordDecoder::new),
+        has_advised_decoding: false,
     };
-    if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
-        let topic = if options.names_topics() {
-            "TOPIC\t"
-        } else {
-            ""
-        };
-        print_line(&format!("{topic}PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE"))?;
-    }
+    print_heading(options)?;
     match (&options.group, &options.queue, &mut opened[..]) {
         (Some(group), _, [(reader, topic)]) => {
             // A refused position must not cost the group a rebalance.
@@ -134,6 +119,19 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
         printed.bar = progress_into_file(Some(printed.left.min(unread.sum())));
     }
     consume_alone(client, options, readers, &mut printed)
+}
+
+fn print_heading(options: &Consume) -> Result<(), CommandError> {
+    let has_columns = options.meta && options.format == Format::Lines && options.exec.is_none();
+    if !has_columns || !io::stdout().is_terminal() {
+        return Ok(());
+    }
+    let topic = if options.names_topics() {
+        "TOPIC\t"
+    } else {
+        ""
+    };
+    print_line(&format!("{topic}PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE"))
 }
 
 /// Consumes the topics from their positions, without a group.
@@ -205,9 +203,19 @@ fn consume_in_group(
         reader.next = member.positions();
         reader.keep_unread();
         if !reader.next.is_empty() {
-            let outcome = print_more(client, slice::from_mut(reader), printed);
-            member.advance(mem::take(&mut reader.next));
-            outcome?;
+            if let Some(command) = &reader.options.exec {
+                let mut execution = Execution {
+                    client,
+                    member,
+                    command,
+                    is_stopped: &is_stopped,
+                };
+                execution.run_more(reader, printed)?;
+            } else {
+                let outcome = print_more(client, slice::from_mut(reader), printed);
+                member.advance(mem::take(&mut reader.next));
+                outcome?;
+            }
         } else if reader.options.until_end && member.is_settled(client)? {
             break;
         } else {
@@ -239,65 +247,22 @@ fn print(
     fetched: FetchResult,
     printed: &mut Printed,
 ) -> Result<(), CommandError> {
-    let (options, name, next) = (reader.options, &reader.topic.name, &mut reader.next);
-    if !fetched.out_of_range.is_empty() {
-        let topic = describe_partitions(client, name, options.partition)?;
-        let starts = offsets(client, &topic, EARLIEST)?;
-        for index in fetched.out_of_range {
-            skip_to(next, name, index, starts.get(&index).copied())?;
-        }
-    }
+    skip_deleted(client, reader, &fetched.out_of_range)?;
+    let printer = reader.options.printer(&reader.topic.name);
     let mut out = io::BufWriter::new(io::stdout().lock());
-    for Fetched {
-        index,
-        next_offset,
-        records,
-    } in fetched.partitions
-    {
-        let stopped_at = print_records(&mut out, options, (name, index), records, printed)?;
+    for part in fetched.partitions {
+        let index = part.index;
+        let mut selection = Selection::of(reader, index, printed);
+        let outcome = selection.hand_on(part, |record, schemas| {
+            let written = printer.print_decoded(&mut out, index, record, schemas);
+            written.map(|()| true).map_err(CommandError::output)
+        });
+        let position = selection.position;
         out.flush().map_err(CommandError::output)?;
-        next.insert(index, stopped_at.unwrap_or(next_offset));
+        reader.next.insert(index, position);
+        outcome?;
     }
     Ok(())
-}
-
-/// Prints a partition's records. Returns the offset of the first one beyond `--count`.
-fn print_records(
-    out: &mut impl Write,
-    options: &Consume,
-    (topic, index): (&str, i32),
-    mut records: Vec<Record>,
-    printed: &mut Printed,
-) -> Result<Option<i64>, CommandError> {
-    let printer = options.printer(topic);
-    let mut decoded = Vec::new().into_iter();
-    for nth in 0..records.len() {
-        if printed.left == 0 {
-            return Ok(Some(records[nth].offset));
-        }
-        let filter = options.filter.as_ref().filter(|_| options.decode);
-        if let Some(decoder) = printed.decoder.as_mut().filter(|_| decoded.len() == 0) {
-            // A record beyond `--count` gets no warning.
-            let wanted = filter.map_or(printed.left, |_| u64::MAX);
-            let count = wanted.min((records.len() - nth) as u64) as usize;
-            decoded = decoder
-                .decode(&format!("{topic}/{index}"), &mut records[nth..][..count])?
-                .into_iter();
-        }
-        // Decoded records are large, so each is freed once it is printed.
-        let (record, schemas) = (
-            mem::take(&mut records[nth]),
-            decoded.next().unwrap_or_default(),
-        );
-        if filter.is_none_or(|it| it.matches(&borrowed(&record))) {
-            printed.left -= 1;
-            printed.bar.inc(1);
-            printer
-                .print_decoded(out, index, &record, &schemas)
-                .map_err(CommandError::output)?;
-        }
-    }
-    Ok(None)
 }
 
 /// Adds new partitions, to be read from their start. A metadata error is ignored: the next fetch reports it.
@@ -313,141 +278,4 @@ fn read_new_partitions(
         }
     }
     Ok(())
-}
-
-/// Skips to the log start after retention or DeleteRecords has overtaken the consumer, and reports the gap.
-fn skip_to(
-    next: &mut BTreeMap<i32, i64>,
-    topic: &str,
-    index: i32,
-    start: Option<i64>,
-) -> Result<(), CommandError> {
-    let wanted = next.get(&index).copied().unwrap_or(0);
-    let Some(start) = start.filter(|start| *start > wanted) else {
-        let text = format!(
-            "{topic}/{index}: cannot continue at offset {wanted}, which is beyond the end of the log"
-        );
-        return Err(CommandError::failed(text));
-    };
-    let last = start - 1;
-    report_error(&format!(
-        "{topic}/{index}: offsets {wanted} to {last} were deleted before they could be read"
-    ));
-    next.insert(index, start);
-    Ok(())
-}
-
-/// Fetches all topics with one request for each leader. Returns a result for each reader.
-fn fetch(client: &mut Client, readers: &mut [Reader]) -> Result<Vec<FetchResult>, ClientError> {
-    let topics = readers.iter().map(|it| (it.topic.clone(), &it.next));
-    let request = fetch_topics_request(topics, readers[0].options.isolation);
-    // A retry is safe: the offsets advance only when records are printed.
-    with_retries(|| {
-        let response = response!(Fetch, client.call_with_reconnect(&request)?);
-        check_code(response.error, "fetch", None)?;
-        let mut by_topic = BTreeMap::<_, Vec<_>>::new();
-        for it in response.topics {
-            by_topic.entry(it.topic).or_default().extend(it.partitions);
-        }
-        let each = readers
-            .iter_mut()
-            .map(|it| result_of(client, it, &mut by_topic));
-        let results = each.collect::<Result<Vec<_>, _>>()?;
-        // A fetch with an error returns at once, so pause here instead of spinning.
-        let mut partitions = results.iter().flat_map(|it| &it.partitions);
-        if results.iter().any(|it| it.has_failure) && partitions.all(|it| it.records.is_empty()) {
-            thread::sleep(IDLE);
-        }
-        Ok(results)
-    })
-}
-
-/// Takes a reader's partitions out of a response, and decodes them.
-fn result_of(
-    client: &mut Client,
-    reader: &mut Reader,
-    by_topic: &mut BTreeMap<TopicRef, Vec<PartitionFetched>>,
-) -> Result<FetchResult, ClientError> {
-    let Reader {
-        options,
-        topic,
-        next,
-        repairs,
-        ..
-    } = reader;
-    // A leader names the topic by its id or, in an older version, by its name.
-    let mut take = |name, id| by_topic.remove(&TopicRef { name, id }).unwrap_or_default();
-    let mut parts = take(topic.name.clone(), Uuid::default());
-    let has_records_by_name = parts.iter().any(|it| it.bytes() > 0);
-    parts.extend(take(String::new(), topic.id));
-    // The response may be about a deleted topic, or a new topic of the same name.
-    if has_records_by_name || parts.iter().any(|it| it.error != ErrorCode::None) {
-        check_topic_id(client, topic)?;
-    }
-    let mut result = FetchResult::default();
-    for part in &parts {
-        if part.error == ErrorCode::OffsetOutOfRange {
-            result.out_of_range.push(part.index);
-            continue;
-        }
-        let offset = next[&part.index];
-        let outcome = decoded(
-            &topic.name,
-            offset,
-            part,
-            options.filter.as_ref().filter(|_| !options.decode),
-        );
-        result.has_failure |= outcome.is_err();
-        let remedy = || Remedy::of(client, TopicPartition::new(&topic.name, part.index), offset);
-        match outcome {
-            Ok(part) => {
-                repairs.end(part.index);
-                result.partitions.push(part)
-            }
-            Err(failure)
-                if repairs.awaits(part.index, offset, &failure, Instant::now(), remedy) => {}
-            Err(failure) if failure.retry_for > Duration::ZERO => return Err(failure),
-            Err(failure) => _ = result.error.get_or_insert(failure),
-        }
-    }
-    Ok(result)
-}
-
-/// Decompresses and decodes those records of one partition that match the filter.
-fn decoded(
-    topic: &str,
-    from: i64,
-    part: &PartitionFetched,
-    filter: Option<&Filter>,
-) -> Result<Fetched, ClientError> {
-    let what = format!("fetch of {topic}/{} from offset {from}", part.index);
-    check_code(part.error, &what, None)?;
-    let mut next_offset = from;
-    let mut records = Vec::new();
-    let read = read_partition(part, &mut next_offset, READ_LIMITS, |record, plain| {
-        if filter.is_none_or(|it| it.matches(&record)) {
-            records.push(record.into_record(plain));
-        }
-        true
-    });
-    read.map_err(|error| unreadable(&what, error))?;
-    Ok(Fetched {
-        index: part.index,
-        next_offset,
-        records,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reading_goes_on_behind_what_was_deleted_and_never_back() {
-        let mut next = BTreeMap::from([(3, 10)]);
-        assert!(skip_to(&mut next, "a", 3, Some(10)).is_err());
-        assert!(skip_to(&mut next, "a", 3, None).is_err());
-        assert!(skip_to(&mut next, "a", 3, Some(12)).is_ok());
-        assert_eq!(next[&3], 12);
-    }
 }

@@ -2,10 +2,11 @@
 
 use std::io::{self, IsTerminal};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use seedlog_client::filter::Filter;
 use seedlog_client::position::Position;
 use seedlog_client::records::isolation;
+use seedlog_client::time::Zone;
 use seedlog_client::topics::Isolation;
 
 use crate::record_text::{Format, Printer, separator};
@@ -14,17 +15,18 @@ use crate::target::Target;
 use crate::topic::names;
 
 #[derive(Args, Debug)]
+#[command(group(ArgGroup::new("member").args(["group", "queue"])))]
 pub struct Consume {
     /// Topic names, or patterns such as 'logs-*'. With several or with a pattern, JSON and --meta also print the topic.
     #[arg(required = true, value_name = "TOPIC")]
     pub topics: Vec<String>,
     /// Print only the records that match: a text, or comparisons such as 'user.id = 12 and header.env = prod'. A group
     /// also commits the others.
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = filter)]
     pub filter: Option<Filter>,
     /// Where to start in each partition: start, end, an offset, -10 for the last ten, an age (10m, 2h), or a time
     /// (2026-12-19T18:00:00Z).
-    #[arg(long, default_value = "start", allow_negative_numbers = true)]
+    #[arg(long, default_value = "start", allow_negative_numbers = true, value_parser = Position::typed)]
     pub from: Position,
     /// The same as --from start, which is the default.
     #[arg(long, conflicts_with = "from")]
@@ -36,15 +38,19 @@ pub struct Consume {
     /// only to partitions without a committed offset.
     #[arg(long, short = 'g', conflicts_with = "partition")]
     pub group: Option<String>,
-    /// Join this share group, take records beside its other workers, and accept what was printed. A pipe takes up to 500
-    /// records at once, which are lost if its reader dies; --exec accepts only what has succeeded. --from applies only
+    /// Join this share group, take records beside its other workers, and accept what was printed. --from applies only
     /// if the group has never read the topic, and has no members.
-    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "filter", "isolation"])]
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["partition", "filter", "isolation"])]
     pub queue: Option<String>,
-    /// Run this shell command for each record of --queue, with the record on its standard input. Exit code 0 accepts the
-    /// record, and any other releases it. JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_DELIVERY_COUNT are set.
-    #[arg(long, value_name = "COMMAND", requires = "queue", conflicts_with_all = ["group", "partition", "filter", "isolation"])]
+    /// Run this shell command for each record of --group or --queue, with the record on its standard input. Exit code 0
+    /// commits or accepts the record. After any other, a group stops before the record, and a queue releases it.
+    /// JOB_TOPIC, JOB_PARTITION and JOB_OFFSET are set, and for a queue JOB_DELIVERY_COUNT.
+    #[arg(long, value_name = "COMMAND", requires = "member")]
     pub exec: Option<String>,
+    /// Let --group or --queue print into a pipe or a socket. A record then counts as done once it is written, even if
+    /// the reader never handles it.
+    #[arg(long, requires = "member", conflicts_with = "exec")]
+    pub accept_loss: bool,
     /// Read only this partition.
     #[arg(long, short = 'p')]
     pub partition: Option<i32>,
@@ -52,7 +58,7 @@ pub struct Consume {
     #[arg(long)]
     pub until_end: bool,
     /// read_committed leaves out aborted transactions, and ends before the first open one. read_uncommitted prints all.
-    #[arg(long, alias = "isolation-level", value_name = "LEVEL", default_value = "read_uncommitted", value_parser = isolation)]
+    #[arg(long, alias = "isolation-level", value_name = "LEVEL", default_value = "read_committed", value_parser = isolation)]
     pub isolation: Isolation,
     /// Print partition, offset, timestamp and key before the value, tab-separated.
     #[arg(long)]
@@ -70,6 +76,10 @@ pub struct Consume {
     pub registry: RegistryFlags,
     #[command(flatten)]
     pub target: Target,
+}
+
+fn filter(text: &str) -> Result<Filter, String> {
+    Ok(text.parse::<Filter>()?.in_zone(Zone::of_machine()))
 }
 
 fn count(text: &str) -> Result<u64, &'static str> {

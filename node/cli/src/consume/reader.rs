@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
@@ -12,7 +13,7 @@ use seedlog_base::logging::writer::report_error;
 use seedlog_client::archives::is_archived;
 use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{LATEST, describe_partitions, isolated_offsets};
+use seedlog_client::topics::{Isolation, LATEST, describe_partitions, isolated_offsets, offsets};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::{ReadError, TopicPartition};
@@ -27,6 +28,8 @@ use crate::schema::records::RecordDecoder;
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for an archived offset. A broker gives up on a Get after 30 s, and then tries again.
 const STORE_TIMEOUT: Duration = Duration::from_secs(75);
+/// How long `--until-end` waits for open transactions. A commit's markers are written after its producer has the response.
+const MARKER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause of a consumer that has nothing to read.
 pub const IDLE: Duration = Duration::from_millis(100);
@@ -112,6 +115,7 @@ pub struct Printed {
     pub bar: ProgressBar,
     /// Set with `--decode`.
     pub decoder: Option<RecordDecoder>,
+    pub has_advised_decoding: bool,
 }
 
 impl Reader<'_> {
@@ -127,7 +131,7 @@ impl Reader<'_> {
                 name,
                 id: metadata.id,
             },
-            ends: isolated_offsets(client, &metadata, LATEST, options.isolation)?,
+            ends: end_offsets(client, options, &metadata)?,
             next: BTreeMap::new(),
             repairs: Repairs::default(),
         };
@@ -139,6 +143,35 @@ impl Reader<'_> {
         if self.options.until_end {
             self.next
                 .retain(|index, offset| *offset < self.ends.get(index).copied().unwrap_or(0));
+        }
+    }
+}
+
+/// Looks up where the partitions end. Says so if an open transaction makes `--until-end` stop early.
+fn end_offsets(
+    client: &mut Client,
+    options: &Consume,
+    topic: &TopicMetadata,
+) -> Result<BTreeMap<i32, i64>, ClientError> {
+    let watermarks = offsets(client, topic, LATEST)?;
+    // A share group has its own isolation level.
+    if options.queue.is_some() || options.isolation == Isolation::ReadUncommitted {
+        return Ok(watermarks);
+    }
+    let until = Instant::now() + MARKER_TIMEOUT;
+    loop {
+        let ends = isolated_offsets(client, topic, LATEST, options.isolation)?;
+        let is_held = |(index, end): &(&i32, &i64)| watermarks.get(index) > Some(end);
+        match ends.iter().find(is_held).filter(|_| options.until_end) {
+            Some(_) if Instant::now() < until => thread::sleep(IDLE),
+            Some((index, end)) => {
+                report_error(&format!(
+                    "warning: an open transaction holds back {}/{index} from offset {end} on; `seedlog txn ls` shows it",
+                    topic.name()
+                ));
+                return Ok(ends);
+            }
+            None => return Ok(ends),
         }
     }
 }

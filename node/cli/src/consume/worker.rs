@@ -21,12 +21,13 @@ use seedlog_net::consumer::{Offsets, Outcomes, TopicPartition, Worker, read_acqu
 use seedlog_net::records::Record;
 
 use super::exec::{self, Job};
+use super::given_up::GivenUp;
 use super::reader::{IDLE, Printed, Reader, check_output_open, unreadable, watch_signals};
 use super::share_member::{Locks, ShareMember};
 use crate::advice::with_advice;
 use crate::error::CommandError;
 use crate::group::name::find_group;
-use crate::record_text::Printer;
+use crate::record_json::Schemas;
 
 /// The most records of one fetch, as in Kafka's Java client.
 const RECORDS_MAX: u64 = 500;
@@ -48,6 +49,7 @@ struct Work<'a> {
     /// The pause after the last job, which is zero if that has succeeded, and its end.
     pause: Duration,
     paused_until: Instant,
+    given_up: GivenUp,
 }
 
 /// Makes a group that has never read the topic begin at `--from`.
@@ -138,27 +140,15 @@ impl Work<'_> {
         part: &SharePartitionFetched,
         locks: &mut Locks,
     ) -> Result<Outcomes, CommandError> {
-        let topic = &self.reader.topic.name;
-        let printer = Printer {
-            is_terminal: false,
-            ..self.reader.options.printer(topic)
-        };
         let mut records = Vec::new();
         let mut outcomes = self.read(part, |record, count| records.push((record, count)))?;
         for (record, delivery_count) in records {
-            let (partition, offset) = (part.index, record.offset);
-            let mut input = Vec::new();
-            printer
-                .print(&mut input, partition, &record)
-                .map_err(CommandError::output)?;
-            let job = Job {
-                topic,
-                partition,
-                offset,
-                delivery_count,
-                input,
-            };
-            let name = format!("job {topic}/{partition} at offset {offset}");
+            let mut job = Job::of(self.reader, part.index, &record, &Schemas::default())?;
+            job.delivery_count = Some(delivery_count);
+            let Job {
+                partition, offset, ..
+            } = job;
+            let name = job.to_string();
             let renewals = BTreeMap::from([(
                 partition,
                 Outcomes::from([(offset, AcknowledgeType::Renew)]),
@@ -189,10 +179,14 @@ impl Work<'_> {
                 return Ok(Outcomes::new());
             }
             self.pause = if status.success() {
+                self.given_up.succeed((partition, offset));
                 Duration::ZERO
             } else {
+                let group = &self.member.worker.group;
+                let fate =
+                    (self.given_up).fail(self.client, group, (partition, offset), delivery_count);
                 report_error(&format!(
-                    "{name} has failed in attempt {delivery_count} ({status}); it comes again unless that was its last"
+                    "{name} has failed in attempt {delivery_count} ({status}); {fate}"
                 ));
                 outcomes.insert(offset, AcknowledgeType::Release);
                 (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX)
@@ -325,7 +319,6 @@ pub fn work(
     topic: &TopicMetadata,
     printed: &mut Printed,
 ) -> Result<(), CommandError> {
-    reader.options.exec.as_deref().map_or(Ok(()), exec::check)?;
     let group = find_group(client, group)?;
     start_queues(client, &group, reader, topic)?;
     let member = ShareMember::new(Worker {
@@ -342,10 +335,20 @@ pub fn work(
         last_leader: NodeId::NONE,
         pause: Duration::ZERO,
         paused_until: Instant::now(),
+        given_up: GivenUp::default(),
     };
     let outcome = work.run();
     if !outcome.as_ref().is_err_and(CommandError::is_unreachable) {
         work.member.leave(work.client);
     }
-    outcome
+    match (
+        outcome,
+        work.given_up
+            .check(&work.member.worker.group, &reader.topic.name),
+    ) {
+        (Err(first), Err(then)) if first.exit_code() != 0 => {
+            Err(first.with_outcome(then.to_string()))
+        }
+        (outcome, given_up) => given_up.and(outcome),
+    }
 }

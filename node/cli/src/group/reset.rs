@@ -27,7 +27,7 @@ pub struct Reset {
     name: String,
     /// New position: earliest, latest, an offset, -10 for ten before the end, an age (10m, 2h), or a time
     /// (2026-12-19T18:00:00Z).
-    #[arg(long, allow_negative_numbers = true)]
+    #[arg(long, allow_negative_numbers = true, value_parser = Position::typed)]
     to: Option<Position>,
     /// Move the committed offsets by this amount; a negative number moves them back.
     #[arg(long, allow_negative_numbers = true)]

@@ -67,12 +67,12 @@ enum Woken {
 /// What the lines hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// Bytes that are not decoded.
+    /// Any bytes, of which only LF has a meaning.
     Raw,
-    /// Values, which may have any byte but LF.
-    Values,
-    /// Keys and values, or JSON.
-    Fields,
+    /// Keys and values, whose bytes are not converted.
+    Bytes,
+    /// Text, which a byte order mark may declare as UTF-16.
+    Json,
 }
 
 /// The bytes of standard input.
@@ -171,7 +171,8 @@ impl Input {
             held: &self.held,
             decoder: match self.content {
                 Content::Raw => Decoder::raw(),
-                Content::Values | Content::Fields => Decoder::default(),
+                Content::Bytes => Decoder::of_bytes(),
+                Content::Json => Decoder::default(),
             },
             piece: vec![0; PIECE_BYTES],
             text: Vec::new(),
@@ -209,6 +210,7 @@ impl Lines<'_> {
         mut idle: impl FnMut() -> Result<(), CommandError>,
     ) -> Result<Option<&[u8]>, Stop> {
         self.number += 1;
+        let is_raw = self.input.content == Content::Raw;
         let mut length = 0;
         loop {
             let unseen = &self.text[self.taken + length..];
@@ -224,15 +226,16 @@ impl Lines<'_> {
                 (Some(_), _) => {
                     self.taken = line.end + 1;
                     let line = &self.text[line];
-                    return Ok(Some(line.strip_suffix(b"\r").unwrap_or(line)));
+                    return Ok(Some(
+                        line.strip_suffix(b"\r").filter(|_| !is_raw).unwrap_or(line),
+                    ));
                 }
                 (None, Some(Err(why))) => return Err(Stop::BadLine(why.into())),
                 (None, Some(Ok(()))) => {
                     self.taken = line.end;
                     let line = &self.text[line];
                     // A file with CR line endings would become a single record.
-                    let is_all = self.number == 1 && self.input.content == Content::Fields;
-                    if is_all && line.trim_ascii().contains(&b'\r') {
+                    if self.number == 1 && !is_raw && line.trim_ascii().contains(&b'\r') {
                         return Err(Stop::BadLine(LineError::CarriageReturns));
                     }
                     return Ok((length > 0).then_some(line));

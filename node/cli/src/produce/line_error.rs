@@ -13,8 +13,26 @@ pub enum LineError {
     TooLong { max_bytes: usize },
     #[error("{0}; --raw sends bytes as they are")]
     Decode(#[from] DecodeError),
-    #[error("the lines end in CR alone; `tr '\\r' '\\n'` converts them")]
+    #[error(
+        "the lines end in CR alone; `tr '\\r' '\\n'` converts them; --raw sends bytes as they are"
+    )]
     CarriageReturns,
+    #[error(
+        "the input is compressed, so unpack it first, as with `zcat FILE |`; --raw sends bytes as they are"
+    )]
+    Compressed,
+    #[error(
+        "the key is not UTF-8, so it may go to another partition than from other clients; `iconv -f WINDOWS-1252 -t UTF-8` \
+         converts text from Windows; --raw sends bytes as they are"
+    )]
+    KeyNotUtf8,
+    #[error(
+        "the line names partition {given}, but `produce` and Java's producer send its key to {chosen}, so the key's records \
+         could end up in both; --by-key places all records by their keys, and --keep-partitions as the lines say"
+    )]
+    SplitKey { given: i32, chosen: i32 },
+    #[error("{why}; --allow {flag} sends it all the same")]
+    Doubtful { why: String, flag: String },
     #[error("the key separator '{0}' is missing; --allow-keyless sends such a line without a key")]
     NoSeparator(String),
     #[error(transparent)]

@@ -17,7 +17,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use seedlog_base::config::encoding::UTF8_MARK;
+use seedlog_base::config::encoding::{GZIP_MAGIC, UTF8_MARK};
 use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{describe_topic, metadata};
@@ -32,10 +32,13 @@ use crate::record_text::{self, Format};
 use crate::schema::RegistryFlags;
 use crate::schema::records::RecordEncoder;
 use crate::target::Target;
-use doubts::Doubts;
+use doubts::{Doubt, Doubts};
 use input::{Content, Input, Lines, Stop};
 use line_error::LineError;
 use sender::Sender;
+
+/// The first bytes of gzip, zstd, xz and zip.
+const COMPRESSED: [&[u8]; 4] = [GZIP_MAGIC, b"\x28\xb5\x2f\xfd", b"\xfd7zXZ", b"PK\x03\x04"];
 
 #[derive(Args, Debug)]
 pub struct Produce {
@@ -54,6 +57,13 @@ pub struct Produce {
     /// another number of partitions.
     #[arg(long, conflicts_with = "partition")]
     by_key: bool,
+    /// Use the partitions in the lines of JSON, even where Java's producer would choose another one for the key. Use it if
+    /// the topic's producers have another partitioner.
+    #[arg(long, conflicts_with_all = ["partition", "by_key"])]
+    keep_partitions: bool,
+    /// Send lines of JSON that would be refused for this reason; may be repeated, or a list with commas.
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    allow: Vec<Doubt>,
     /// Add a header to every record, as name=value; may be repeated.
     #[arg(long = "header", short = 'H', value_parser = header)]
     headers: Vec<(String, String)>,
@@ -70,7 +80,7 @@ pub struct Produce {
         default_value = "lines"
     )]
     format: Format,
-    /// Keep a byte order mark, do not decode UTF-16, and do not warn of doubtful input. Use it for binary data.
+    /// Split the input at LF, and keep every other byte, also a byte order mark and the CR of CR LF. Use it for binary data.
     #[arg(long)]
     raw: bool,
     /// Send the whole input in one transaction, so that read_committed sees all of it or nothing. An earlier producer
@@ -140,10 +150,10 @@ fn produce_input(options: &Produce) -> Result<(), CommandError> {
     let is_new = found
         .iter()
         .any(|it| it.error == ErrorCode::UnknownTopicOrPartition);
-    let content = match (options.format, &options.key_separator) {
+    let content = match options.format {
         _ if options.raw => Content::Raw,
-        (Format::Lines, None) => Content::Values,
-        _ => Content::Fields,
+        Format::Lines if options.value_subject.is_none() => Content::Bytes,
+        _ => Content::Json,
     };
     let none_sent = |failure| {
         // Report the first error, not a later one.
@@ -151,10 +161,9 @@ fn produce_input(options: &Produce) -> Result<(), CommandError> {
         failure
     };
     let input = Input::open(content).map_err(none_sent)?;
-    let doubts = &mut Doubts::new(options.raw);
     if is_new {
         // A bad file must not leave an empty topic behind.
-        check(&input, options, doubts, None).map_err(none_sent)?;
+        check(&input, options, None).map_err(none_sent)?;
         create_topic(&mut client, &options.topic)?;
     }
     let transactional = options
@@ -162,11 +171,11 @@ fn produce_input(options: &Produce) -> Result<(), CommandError> {
         .as_deref()
         .map(|id| (id, options.transaction_timeout));
     let mut sender = Sender::new(client, &options.topic, transactional, now())?;
-    let sent = check(&input, options, doubts, Some(&mut sender))
+    let sent = check(&input, options, Some(&mut sender))
         .map(|total| sender.show_progress(total))
         .and_then(|()| match transactional {
-            Some(_) => send_whole(&mut sender, options, &input, doubts),
-            None => send(&mut sender, options, &input, doubts),
+            Some(_) => send_whole(&mut sender, options, &input),
+            None => send(&mut sender, options, &input),
         });
     let (count, transaction) = sender.finish();
     let Some((transaction, mut client)) = transaction else {
@@ -239,7 +248,6 @@ fn now() -> i64 {
 fn check(
     input: &Input,
     options: &Produce,
-    doubts: &mut Doubts,
     mut sender: Option<&mut Sender>,
 ) -> Result<Option<u64>, CommandError> {
     if !input.is_repeatable() {
@@ -250,11 +258,12 @@ fn check(
         input.size(),
         "{wide_bar} {bytes} of {total_bytes} checked, {eta} left",
     );
+    let doubts = &mut Doubts::new(&options.allow);
     let mut check_all = || {
         let mut count = 0;
         while let Some(parsed) = next_record(&mut lines, options, doubts, || Ok(()))? {
             if let Some(sender) = &mut sender {
-                admit(sender, options, doubts, lines.number, &parsed, now())?;
+                admit(sender, options, doubts, &parsed, now()).map_err(Stop::BadLine)?;
             }
             count += 1;
         }
@@ -268,21 +277,21 @@ fn check(
     check_all().map_err(|stop| failure(stop, lines.number, consequence))
 }
 
-/// Checks the record of line `number` against the topic.
+/// Checks a record against the topic.
 fn admit(
     sender: &mut Sender,
     options: &Produce,
-    doubts: &mut Doubts,
-    number: u64,
+    doubts: &Doubts,
     parsed: &Parsed,
     now: i64,
-) -> Result<(), Stop> {
-    sender.check(parsed, now).map_err(Stop::BadLine)?;
-    if options.partition.is_none() {
-        doubts.check_partition(number, parsed, sender.rules().partitions);
-    }
-    doubts.check_timestamp(number, parsed, sender.rules(), now);
-    Ok(())
+) -> Result<(), LineError> {
+    sender.check(now, |rules| {
+        rules.check(parsed, now)?;
+        if options.partition.is_none() && !options.keep_partitions {
+            doubts::check_partition(parsed, rules.partitions)?;
+        }
+        doubts.check_timestamp(parsed, rules, now)
+    })
 }
 
 fn failure(stop: Stop, line: u64, consequence: &'static str) -> CommandError {
@@ -296,14 +305,9 @@ fn failure(stop: Stop, line: u64, consequence: &'static str) -> CommandError {
     }
 }
 
-fn send(
-    sender: &mut Sender,
-    options: &Produce,
-    input: &Input,
-    doubts: &mut Doubts,
-) -> Result<(), CommandError> {
+fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
     let mut lines = input.lines()?;
-    let stop = match send_lines(sender, options, &mut lines, doubts) {
+    let stop = match send_lines(sender, options, &mut lines) {
         Ok(()) => return Ok(sender.flush_all()?),
         Err(Stop::Failed(failure)) if failure.is_unreachable() => return Err(failure),
         Err(stop) => stop,
@@ -320,25 +324,15 @@ fn send(
 }
 
 /// Sends the input of a transaction. It succeeds only if the transaction may be committed.
-fn send_whole(
-    sender: &mut Sender,
-    options: &Produce,
-    input: &Input,
-    doubts: &mut Doubts,
-) -> Result<(), CommandError> {
+fn send_whole(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
     let mut lines = input.lines()?;
-    send_lines(sender, options, &mut lines, doubts)
-        .map_err(|stop| failure(stop, lines.number, ""))?;
+    send_lines(sender, options, &mut lines).map_err(|stop| failure(stop, lines.number, ""))?;
     sender.flush_all()?;
     input.check_not_stopped()
 }
 
-fn send_lines(
-    sender: &mut Sender,
-    options: &Produce,
-    lines: &mut Lines,
-    doubts: &mut Doubts,
-) -> Result<(), Stop> {
+fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Result<(), Stop> {
+    let doubts = &mut Doubts::new(&options.allow);
     // Someone who types a line expects it to be sent at once.
     while let Some(mut parsed) = next_record(lines, options, doubts, || {
         if options.batch {
@@ -348,7 +342,7 @@ fn send_lines(
         }
     })? {
         let now = now();
-        admit(sender, options, doubts, lines.number, &parsed, now)?;
+        admit(sender, options, doubts, &parsed, now).map_err(Stop::BadLine)?;
         parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
         sender.add(parsed, now).map_err(CommandError::from)?;
     }
@@ -363,13 +357,15 @@ fn next_record(
     mut idle: impl FnMut() -> Result<(), CommandError>,
 ) -> Result<Option<Parsed>, Stop> {
     loop {
-        let number = lines.number + 1;
+        let is_first = lines.number == 0;
         let Some(line) = lines.next(&mut idle)? else {
             return Ok(None);
         };
-        doubts.check_line(number, line, options.key_separator.is_some());
+        if is_first && !options.raw && COMPRESSED.iter().any(|it| line.starts_with(it)) {
+            return Err(Stop::BadLine(LineError::Compressed));
+        }
         if let Some(mut parsed) = parse(line, options).map_err(Stop::BadLine)? {
-            doubts.check_record(number, &parsed);
+            doubts.check_record(&parsed).map_err(Stop::BadLine)?;
             parsed.partition = options
                 .partition
                 .or(parsed.partition.filter(|_| !options.by_key));
@@ -401,6 +397,9 @@ fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, LineError> {
         (Format::Lines, None) if options.value_subject.is_some() => of(None, unmarked),
         (Format::Lines, None) => of(None, line),
         (Format::Lines, Some(separator)) => match split_once(unmarked, separator.as_bytes()) {
+            Some((key, _)) if !options.raw && str::from_utf8(key).is_err() => {
+                return Err(LineError::KeyNotUtf8);
+            }
             Some((key, value)) => of(Some(key), value),
             None if is_blank => return Ok(None),
             None if options.allow_keyless => of(None, line),

@@ -115,17 +115,16 @@ impl<'a> Sender<'a> {
         self.refreshed_ms = now;
     }
 
-    /// Checks that the topic would accept this record. The limits are refreshed before a refusal, because they may have
-    /// changed.
-    pub fn check(&mut self, parsed: &Parsed, now: i64) -> Result<(), LineError> {
-        self.rules.check(parsed, now).or_else(|_| {
+    /// Checks a record against the topic's limits. They are refreshed before a refusal, because they may have changed.
+    pub fn check(
+        &mut self,
+        now: i64,
+        check: impl Fn(&Rules) -> Result<(), LineError>,
+    ) -> Result<(), LineError> {
+        check(&self.rules).or_else(|_| {
             self.refresh_rules(now);
-            self.rules.check(parsed, now)
+            check(&self.rules)
         })
-    }
-
-    pub fn rules(&self) -> &Rules {
-        &self.rules
     }
 
     fn partition_for(&mut self, key: Option<&Bytes>, now: i64) -> i32 {

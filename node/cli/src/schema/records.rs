@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::client::{Registry, SchemaBody, Version, found};
 use crate::error::CommandError;
-use crate::record_json::{Parsed, SchemaOfLine, Schemas, borrowed};
+use crate::record_json::{Parsed, SchemaOfLine, Schemas, borrowed, check_saved};
 
 const PARTS: [&str; 2] = ["key", "value"];
 /// The most versions that are fetched for one schema. Another registry may have references that go in a circle.
@@ -245,11 +245,12 @@ impl RecordEncoder {
         } else {
             ""
         };
-        let encoded = encoded.map_err(|why| {
-            format!(
+        let encoded = encoded.map_err(|why| match check_saved(json) {
+            Err(cause) => format!("in the {}, {cause}", PARTS[nth]),
+            Ok(()) => format!(
                 "the {} does not fit the schema of {}: {why}{advice}",
                 PARTS[nth], self.subject
-            )
+            ),
         })?;
         *json = frame(id, &encoded).into();
         record.headers.retain(|it| it.0 != HEADERS[nth]);

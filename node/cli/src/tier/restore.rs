@@ -11,6 +11,7 @@ use seedlog_client::cluster::cluster;
 use seedlog_client::error::ClientError;
 use seedlog_client::position::Position;
 use seedlog_client::routing::Client;
+use seedlog_client::time::starts_with_date;
 use seedlog_client::topics::{EARLIEST, LATEST, create_topic, describe_topic, offsets};
 use seedlog_core::api::NewConfig;
 use seedlog_core::error_code::ErrorCode;
@@ -64,10 +65,11 @@ pub struct Restore {
     target: Target,
 }
 
-fn time_ms(text: &str) -> Result<u64, &'static str> {
-    match text.parse() {
+fn time_ms(text: &str) -> Result<u64, String> {
+    match Position::typed(text) {
         Ok(Position::Time(ms)) => Ok(ms.max(0) as u64),
-        _ => Err("expected an age such as 2h, or a time such as 2026-12-19T18:00:00Z"),
+        Err(why) if starts_with_date(text) => Err(why),
+        _ => Err("expected an age such as 2h, or a time such as 2026-12-19T18:00:00Z".into()),
     }
 }
 

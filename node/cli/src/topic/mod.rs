@@ -54,9 +54,9 @@ pub enum Topic {
         /// Topic names.
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Number of partitions.
-        #[arg(long, short = 'p', default_value_t = 1)]
-        partitions: i32,
+        /// Number of partitions. The default is the cluster's num.partitions.
+        #[arg(long, short = 'p')]
+        partitions: Option<i32>,
         /// Number of replicas of each partition. The default is 3, or the number of brokers if that is smaller.
         #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
         replication_factor: Option<i16>,
@@ -116,7 +116,7 @@ pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
                 let made = create_topic(
                     client,
                     name,
-                    *partitions,
+                    partitions.unwrap_or(-1),
                     *replication_factor,
                     configs.clone(),
                 )?;

@@ -22,7 +22,7 @@ pub struct Trim {
     names: Vec<String>,
     /// The first record to keep: an offset, -10 for the last ten, an age (10m, 2h), a time (2026-12-19T18:00:00Z), or end
     /// to keep none.
-    #[arg(long, allow_negative_numbers = true)]
+    #[arg(long, allow_negative_numbers = true, value_parser = Position::typed)]
     to: Position,
     /// Trim only this partition.
     #[arg(long, short = 'p')]

@@ -4,6 +4,8 @@ use seedlog_net::records::Borrowed;
 
 use super::field::Comparison;
 use super::text::Text;
+use super::verdict::{Verdict, any, not};
+use crate::time::Zone;
 
 #[derive(Clone, Debug)]
 pub enum Expression {
@@ -24,13 +26,23 @@ impl Expression {
         Expression::Any(vec![self, other])
     }
 
-    pub fn matches(&self, record: &Borrowed) -> bool {
+    pub fn has_text(&self) -> bool {
         match self {
-            Expression::Text(text) => text.is_in_record(record),
-            Expression::Comparison(comparison) => comparison.matches(record),
-            Expression::Not(inner) => !inner.matches(record),
-            Expression::All(parts) => parts.iter().all(|it| it.matches(record)),
-            Expression::Any(parts) => parts.iter().any(|it| it.matches(record)),
+            Expression::Text(_) => true,
+            Expression::Comparison(_) => false,
+            Expression::Not(inner) => inner.has_text(),
+            Expression::All(parts) | Expression::Any(parts) => parts.iter().any(Self::has_text),
+        }
+    }
+
+    pub fn matches(&self, record: &Borrowed, zone: &Zone) -> Verdict {
+        let test = |part: &Expression| part.matches(record, zone);
+        match self {
+            Expression::Text(text) => Ok(text.is_in_record(record)),
+            Expression::Comparison(comparison) => comparison.matches(record, zone),
+            Expression::Not(inner) => not(test(inner)),
+            Expression::All(parts) => not(any(parts, |it| not(test(it)))),
+            Expression::Any(parts) => any(parts, test),
         }
     }
 }

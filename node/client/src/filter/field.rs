@@ -3,7 +3,6 @@
 //! The JSON is walked without building a tree, so a large record takes no further memory.
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::fmt;
 
 use seedlog_net::records::Borrowed;
@@ -11,15 +10,13 @@ use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::operand::{Found, Operand};
 use super::text::{Text, lossy};
+use super::verdict::{Untestable, Verdict, any, either};
+use crate::time::Zone;
 
 /// Each level of objects and arrays is parsed once more.
 const DEPTH_MAX: usize = 32;
-/// A schema registry's serializers write a zero byte and the schema id before the JSON.
-const SCHEMA_HEADER_BYTES: usize = 5;
-
-/// The results of a comparison that satisfy an operator. `None` stands for a text that is compared with a number.
-pub type Accepted = &'static [Option<Ordering>];
 
 #[derive(Clone, Debug)]
 pub enum Source {
@@ -31,12 +28,7 @@ pub enum Source {
 #[derive(Clone, Debug)]
 pub enum Test {
     Contains(Text),
-    Compares {
-        text: String,
-        /// `None` for a quoted value.
-        number: Option<Number>,
-        accepted: Accepted,
-    },
+    Compares(Operand),
 }
 
 #[derive(Clone, Debug)]
@@ -47,43 +39,19 @@ pub struct Comparison {
     pub test: Test,
 }
 
-/// Integers stay exact, because ids often exceed 2^53.
-#[derive(Clone, Copy, Debug)]
-pub struct Number {
-    integer: Option<i128>,
-    float: f64,
-}
-
-impl Number {
-    pub fn parse(text: &str) -> Option<Number> {
-        let float = text.parse().ok().filter(|it: &f64| it.is_finite())?;
-        let integer = text.parse().ok();
-        Some(Number { integer, float })
-    }
-
-    fn compare(self, other: Number) -> Option<Ordering> {
-        match self.integer.zip(other.integer) {
-            Some((own, other)) => Some(own.cmp(&other)),
-            None => self.float.partial_cmp(&other.float),
+impl Test {
+    fn passes(&self, found: Found, zone: &Zone) -> Verdict {
+        match self {
+            Test::Contains(text) => Ok(text.is_in(found.text.as_bytes())),
+            Test::Compares(operand) => operand.test(found, zone),
         }
     }
-}
 
-impl Test {
-    /// Tests a string's content, or the spelling of any other value.
-    fn passes(&self, found: &str) -> bool {
+    /// Whether the test says something about a whole binary key or value.
+    fn takes_bytes(&self) -> bool {
         match self {
-            Test::Contains(text) => text.is_in(found.as_bytes()),
-            Test::Compares {
-                text,
-                number,
-                accepted,
-            } => accepted.contains(&match number {
-                // `1,000` equals that text as well as the number.
-                Some(_) if found == text => Some(Ordering::Equal),
-                Some(wanted) => Number::parse(found).and_then(|it| it.compare(*wanted)),
-                None => Some(found.cmp(text)),
-            }),
+            Test::Contains(_) => true,
+            Test::Compares(operand) => operand.text == "null",
         }
     }
 }
@@ -97,21 +65,24 @@ struct JsonString<'a>(#[serde(borrow)] Cow<'a, str>);
 struct Walk<'a> {
     path: &'a [String],
     test: &'a Test,
+    zone: &'a Zone,
     depth: usize,
 }
 
 impl Walk<'_> {
-    fn passes(self, json: &str) -> bool {
+    fn passes(self, json: &str) -> Verdict {
         let json = json.trim_ascii();
+        let test = |text: &str, is_bare| self.test.passes(Found { text, is_bare }, self.zone);
         match (json.as_bytes().first(), self.path) {
+            (Some(b'['), _) | (Some(b'{'), [_, ..]) if self.depth >= DEPTH_MAX => Ok(false),
             (Some(b'['), _) | (Some(b'{'), [_, ..]) => {
                 let mut parser = serde_json::Deserializer::from_str(json);
-                self.depth < DEPTH_MAX && parser.deserialize_any(self).unwrap_or(false)
+                parser.deserialize_any(self).unwrap_or(Ok(false))
             }
-            (_, [_, ..]) => false,
+            (_, [_, ..]) => Ok(false),
             _ => match json.starts_with('"').then(|| serde_json::from_str(json)) {
-                Some(Ok(JsonString(text))) => self.test.passes(&text),
-                _ => self.test.passes(json),
+                Some(Ok(JsonString(text))) => test(&text, false),
+                other => test(json, other.is_none()),
             },
         }
     }
@@ -137,19 +108,18 @@ impl Walk<'_> {
 }
 
 impl<'a> Visitor<'a> for Walk<'_> {
-    type Value = bool;
+    type Value = Verdict;
 
     fn expecting(&self, out: &mut fmt::Formatter) -> fmt::Result {
         out.write_str("an object or an array")
     }
 
-    fn visit_map<A: MapAccess<'a>>(self, mut fields: A) -> Result<bool, A::Error> {
-        let mut passes = false;
+    fn visit_map<A: MapAccess<'a>>(self, mut fields: A) -> Result<Verdict, A::Error> {
+        let mut passes = Ok(false);
         while let Some(JsonString(name)) = fields.next_key()? {
-            if let Some(steps) = self.steps_in(&name).filter(|_| !passes) {
-                passes = self
-                    .below(steps)
-                    .passes(fields.next_value::<&RawValue>()?.get());
+            if let Some(steps) = self.steps_in(&name) {
+                let field = fields.next_value::<&RawValue>()?;
+                passes = either(passes, || self.below(steps).passes(field.get()));
             } else {
                 fields.next_value::<IgnoredAny>()?;
             }
@@ -158,13 +128,15 @@ impl<'a> Visitor<'a> for Walk<'_> {
     }
 
     /// Without an index in the path, any item may pass.
-    fn visit_seq<A: SeqAccess<'a>>(self, mut items: A) -> Result<bool, A::Error> {
+    fn visit_seq<A: SeqAccess<'a>>(self, mut items: A) -> Result<Verdict, A::Error> {
         let index = self.path.first().and_then(|it| it.parse::<usize>().ok());
         let below = self.below(usize::from(index.is_some()));
-        let mut passes = false;
+        let mut passes = Ok(false);
         let mut nth = 0;
         while let Some(item) = items.next_element::<&RawValue>()? {
-            passes = passes || (index.is_none_or(|it| it == nth) && below.passes(item.get()));
+            if index.is_none_or(|it| it == nth) {
+                passes = either(passes, || below.passes(item.get()));
+            }
             nth += 1;
         }
         Ok(passes)
@@ -172,31 +144,75 @@ impl<'a> Visitor<'a> for Walk<'_> {
 }
 
 impl Comparison {
-    fn passes(&self, bytes: Option<&[u8]>) -> bool {
-        let bytes = bytes.unwrap_or(b"null");
-        let bytes = match bytes.split_at_checked(SCHEMA_HEADER_BYTES) {
-            Some(([0, ..], rest)) => rest,
-            _ => bytes,
-        };
-        let text = lossy(bytes);
+    fn passes(&self, bytes: Option<&[u8]>, zone: &Zone) -> Verdict {
+        let text = lossy(bytes.unwrap_or(b"null"));
         // A whole key, value or header need not be JSON, even if it begins with a bracket.
         if self.path.is_empty() && !text.starts_with('"') {
-            return self.test.passes(&text);
+            let found = Found {
+                text: &text,
+                is_bare: bytes.is_none(),
+            };
+            return self.test.passes(found, zone);
         }
         let walk = Walk {
             path: &self.path,
             test: &self.test,
+            zone,
             depth: 0,
         };
         walk.passes(text.trim_start_matches('\u{feff}'))
     }
 
-    pub fn matches(&self, record: &Borrowed) -> bool {
-        match &self.source {
-            Source::Key => self.passes(record.key),
-            Source::Value => self.passes(record.value),
-            Source::Header(wanted) => (record.headers.iter())
-                .any(|(name, value)| *name == wanted.as_bytes() && self.passes(*value)),
+    pub fn matches(&self, record: &Borrowed, zone: &Zone) -> Verdict {
+        let (bytes, part) = match &self.source {
+            Source::Key => (record.key, KEY),
+            Source::Value => (record.value, VALUE),
+            Source::Header(wanted) => {
+                return any(&record.headers, |(name, value)| {
+                    Ok(*name == wanted.as_bytes() && self.passes(*value, zone)?)
+                });
+            }
+        };
+        match bytes.map(|it| part.readable(it, record)) {
+            Some(None) if self.path.is_empty() && self.test.takes_bytes() => {
+                self.passes(bytes, zone)
+            }
+            Some(None) => Err(Untestable::Undecoded(part.name)),
+            readable => self.passes(readable.flatten(), zone),
         }
     }
+}
+
+/// The key or the value of a record.
+struct Part {
+    name: &'static str,
+    /// The header that may name its schema.
+    header: &'static [u8],
+}
+
+const KEY: Part = Part {
+    name: "key",
+    header: b"__key_schema_id",
+};
+const VALUE: Part = Part {
+    name: "value",
+    header: b"__value_schema_id",
+};
+
+impl Part {
+    /// Drops the prefix that names a schema, by its id or its GUID. Returns `None` if only the schema can read the rest.
+    fn readable<'a>(&self, bytes: &'a [u8], record: &Borrowed) -> Option<&'a [u8]> {
+        let rest = match bytes {
+            _ if record.headers.iter().any(|it| it.0 == self.header) => bytes,
+            [0, _, _, _, _, rest @ ..] => rest,
+            [1, rest @ ..] if rest.len() >= 16 => &rest[16..],
+            _ => return Some(bytes),
+        };
+        serde_json::from_slice(rest).ok().map(|IgnoredAny| rest)
+    }
+}
+
+/// Whether the value names a schema, and is not JSON.
+pub fn is_value_undecoded(record: &Borrowed) -> bool {
+    (record.value).is_some_and(|it| VALUE.readable(it, record).is_none())
 }

@@ -2,9 +2,10 @@
 //!
 //! Such a term would match nothing, and a group would commit the records that it skips. Each error gives the right form.
 
-use super::field::Number;
+use super::operand::{Number, written_time};
 use super::quotes;
 use super::shape::{Shape, split_field};
+use crate::time::starts_with_date;
 
 const SIGNS: &str = "the signs are =, !=, <, <=, >, >= and ~ for contains, as in total >= 5";
 const CONTAINS: &str = "~ finds a part of a field, as in name ~ ann";
@@ -65,6 +66,14 @@ pub fn check_comparison(shape: Shape) -> Result<(), &'static str> {
         "write a number without separators or a unit, as in total > 1000.5, or quote a value that is a text",
     )?;
     refuse_if(has_second_comparison(shape), JOIN)?;
+    // An id or a message may begin with a date.
+    let is_only_date = shape.is_spaced && sign != "~" && value.len() == "2026-12-19".len();
+    refuse_if(
+        (shape.is_ordering() || is_only_date)
+            && starts_with_date(value)
+            && written_time(value).is_none(),
+        "there is no such time; write one as 2026-12-19 or 2026-12-19T18:00:00Z, or quote a value that is a text",
+    )?;
     // Without spaces the term is also found as a text, such as `a=>b` or `name="Ann`.
     if !shape.is_spaced {
         return Ok(());

@@ -3,28 +3,36 @@
 //! A filter has terms, which `and`, `or`, `not` and parentheses combine (`grammar.rs`). A term is a text to find
 //! (`text.rs`), or a comparison of one field (`field.rs`). A user can paste any part of a record, so a term is a text
 //! unless it has the shape of a comparison (`term.rs`). A comparison in a foreign syntax is refused (`mistakes.rs`).
+//! So is a record whose field cannot be compared (`operand.rs`), because a search would otherwise miss it in silence.
 
 mod expression;
 mod field;
 mod grammar;
 mod mistakes;
+mod operand;
 mod quotes;
 mod shape;
 mod term;
 #[cfg(test)]
 mod tests;
 mod text;
+mod verdict;
 
 use std::str::FromStr;
 
 use seedlog_net::records::Borrowed;
 
+use crate::time::Zone;
 use expression::Expression;
+pub use verdict::Untestable;
 
 const BYTES_MAX: usize = 1_024;
 
 #[derive(Clone, Debug)]
-pub struct Filter(Expression);
+pub struct Filter {
+    expression: Expression,
+    zone: Zone,
+}
 
 impl FromStr for Filter {
     type Err = String;
@@ -33,12 +41,25 @@ impl FromStr for Filter {
         if text.len() > BYTES_MAX {
             return Err(format!("the filter has more than {BYTES_MAX} bytes"));
         }
-        grammar::parse(text).map(Filter)
+        Ok(Filter {
+            expression: grammar::parse(text)?,
+            zone: Zone::UTC,
+        })
     }
 }
 
 impl Filter {
-    pub fn matches(&self, record: &Borrowed) -> bool {
-        self.0.matches(record)
+    /// Sets the zone of the user's clock. Outside UTC, only a time with a zone is compared with a timestamp.
+    pub fn in_zone(self, zone: Zone) -> Filter {
+        Filter { zone, ..self }
+    }
+
+    /// Whether the filter looks for a text in a value that only its schema can read. It then finds only the strings.
+    pub fn may_miss(&self, record: &Borrowed) -> bool {
+        self.expression.has_text() && field::is_value_undecoded(record)
+    }
+
+    pub fn matches(&self, record: &Borrowed) -> Result<bool, Untestable> {
+        self.expression.matches(record, &self.zone)
     }
 }

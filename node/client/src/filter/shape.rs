@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering::{Equal, Greater, Less};
 
-use super::field::Accepted;
+use super::operand::Accepted;
 use super::quotes;
 
 const EQUAL: Accepted = &[Some(Equal)];

@@ -1,8 +1,9 @@
 //! Decides whether a term is a text, a comparison, or either.
 
 use super::expression::Expression;
-use super::field::{Comparison, Number, Source, Test};
+use super::field::{Comparison, Source, Test};
 use super::mistakes;
+use super::operand::{Number, Operand, written_time};
 use super::quotes::unquoted;
 use super::shape::{self, Shape};
 use super::text::Text;
@@ -66,11 +67,14 @@ fn comparison(shape: Shape) -> Expression {
     let text = unquoted(value).unwrap_or_else(|| value.into());
     let test = match shape.sign {
         "~" => Test::Contains(Text::new(&text)),
-        _ => Test::Compares {
-            text,
+        _ => Test::Compares(Operand {
+            is_quoted: text != value,
             number: with_thousands(value),
+            time: written_time(&text),
             accepted: shape.accepted,
-        },
+            is_ordering: shape.is_ordering(),
+            text,
+        }),
     };
     let source = named.unwrap_or(Source::Value);
     Expression::Comparison(Comparison { source, path, test })

@@ -4,15 +4,28 @@ const ORDER: &str = r#"{"id": 12, "big": 9007199254740993, "city": "K\u00f6ln \u
     "user": {"id": "7", "name": "Ann Lee", "gone": null}, "items": [{"sku": "a"}, {"sku": "b"}],
     "tags": ["red", "blue"], "http.status": 404, "price": 12.50, "url": "\/?page=2"}"#;
 
-fn matches(filter: &str, value: &[u8]) -> bool {
-    let record = Borrowed {
+fn record(value: &[u8]) -> Borrowed<'_> {
+    Borrowed {
         offset: 0,
         timestamp: 0,
         key: Some(b"user-1"),
         value: Some(value),
         headers: vec![(b"trace.id", Some(b"abc==")), (b"none", None)],
-    };
-    filter.parse::<Filter>().expect(filter).matches(&record)
+    }
+}
+
+fn verdict(filter: &str, value: &[u8]) -> Result<bool, Untestable> {
+    let parsed = filter.parse::<Filter>().expect(filter);
+    parsed.matches(&record(value))
+}
+
+fn matches(filter: &str, value: &[u8]) -> bool {
+    verdict(filter, value).expect(filter)
+}
+
+/// Tests a record whose field `v` is this JSON.
+fn verdict_on(filter: &str, json: &str) -> Result<bool, String> {
+    verdict(filter, format!(r#"{{"v": {json}}}"#).as_bytes()).map_err(|it| it.to_string())
 }
 
 #[track_caller]
@@ -306,6 +319,9 @@ fn a_comparison_that_is_not_understood_gets_the_right_form() {
         ("state is 'paid'", "total >= 5"),
         ("$[?(@.state=='paid')]", "one field"),
         ("id = 1 &&", "empty term"),
+        ("placed < 2027-02-30", "no such time"),
+        ("placed = 2027-02-30", "no such time"),
+        ("placed>=2026-12-19T25:00", "no such time"),
         (
             &format!("{}a = 1{}", "(".repeat(500), ")".repeat(500)),
             "8 levels",
@@ -316,6 +332,108 @@ fn a_comparison_that_is_not_understood_gets_the_right_form() {
         let error = filter.parse::<Filter>().expect_err(filter);
         assert!(error.contains(form), "{filter}: {error}");
     }
+}
+
+#[test]
+fn a_date_and_a_timestamp_are_compared_as_times() {
+    // Each is 2026-12-19T18:00:00Z.
+    for field in [
+        "1797703200",
+        "1797703200.0",
+        "1797703200000",
+        "1797703200000000",
+        "1797703200000000000",
+        r#""1797703200000""#,
+        r#""2026-12-19T18:00:00.000Z""#,
+        r#""2026-12-20T03:00:00+09:00""#,
+    ] {
+        for (filter, wanted) in [
+            ("v < 2026-12-20", true),
+            ("v < '2026-12-20'", true),
+            ("v >= 2026-12-20", false),
+            ("v>=2026-12-19", true),
+            ("v < 2026-12-19", false),
+            ("v = 2026-12-19T20:00:00+02:00", true),
+            ("v > 2026-12-19 17:59:59.999", true),
+            ("v > 2026-12-19T13:00-05:00", false),
+        ] {
+            assert_eq!(verdict_on(filter, field), Ok(wanted), "{filter}: {field}");
+        }
+    }
+    for (filter, field, wanted) in [
+        ("v < 2026-12-20", "0", true),
+        ("v < 2026-12-20", "null", false),
+        ("v < 2026-12-20", r#""never""#, false),
+        ("v < 2026-12-20", "20261219", true),
+        ("v < 2026-12-20", r#""9999-12-31T23:59:59Z""#, false),
+        ("v = 2026-12-20", r#""2026-12-20""#, true),
+        ("v != 2026-12-20", r#""A-7""#, true),
+        ("v >= '2026-12'", r#""2026-12-01T00:00:00Z""#, true),
+        ("v < '2026-12-20'", r#""2026-12-19 10:00:00 UTC""#, true),
+        ("v > abc", "null", false),
+    ] {
+        assert_eq!(verdict_on(filter, field), Ok(wanted), "{filter}: {field}");
+    }
+}
+
+#[test]
+fn a_field_that_cannot_be_compared_is_refused_with_the_cause() {
+    for (filter, field, cause) in [
+        ("v < 2026-12-20", "20806", "20807 for days"),
+        ("v = 2026-12-20", "20807", "20807 for days"),
+        ("v = 2026-12-19", "1797703200000", "bounds"),
+        ("v < 2026-12-20", r#""12/19/2026""#, "not a time"),
+        ("v < 2026-12-20T00:00Z", r#""2026-12-19T23:00""#, "no zone"),
+        ("v < 12/20/2026", "1797703200000", "not a text"),
+        ("v < yesterday", r#""2026-12-19T18:00:00Z""#, "is a time"),
+        ("v < '2027-02-30'", r#""2026-12-19""#, "is a time"),
+        ("v > '100'", "9", "without quotes"),
+        ("v > 1000", r#""1,200.50""#, "not a plain number"),
+        ("v > 1797703200", r#""2027-01-01""#, "not a plain number"),
+        ("not v > 5", r#"[1, "$9"]"#, "`$9`"),
+        ("v > 5 or v = 1", r#""$9""#, "`$9`"),
+    ] {
+        let error = verdict_on(filter, field).expect_err(filter);
+        assert!(error.contains(cause), "{filter}: {error}");
+    }
+    // The rest of the filter decides.
+    assert_eq!(verdict_on("v > 5", r#"["$9", 9]"#), Ok(true));
+    assert_eq!(verdict_on("v > 5 or v ~ 9", r#""$9""#), Ok(true));
+    assert_eq!(verdict_on("v > 5 and not v ~ $", r#""$9""#), Ok(false));
+}
+
+#[test]
+fn outside_utc_a_timestamp_is_compared_only_with_a_time_that_has_a_zone() {
+    let in_tokyo = |filter: &str, value: &[u8]| {
+        let zone = Zone::ahead_of_utc(9 * 60).expect("an offset");
+        let parsed = filter.parse::<Filter>().expect(filter).in_zone(zone);
+        parsed.matches(&record(value)).map_err(|it| it.to_string())
+    };
+    let error = in_tokyo("value < 2026-12-20", b"1797703200000").expect_err("no zone");
+    let forms = "2026-12-20T00:00:00Z for UTC, or 2026-12-20T00:00:00+09:00 for local time";
+    assert!(error.ends_with(forms), "{error}");
+    let local = "value < 2026-12-20T00:00:00+09:00";
+    assert_eq!(in_tokyo(local, b"1797703200000"), Ok(false));
+    assert_eq!(in_tokyo("value < 2026-12-20", b"2026-12-19"), Ok(true));
+}
+
+#[test]
+fn a_comparison_refuses_a_value_that_only_its_schema_can_read() {
+    let undecoded = Err(Untestable::Undecoded("value"));
+    let by_id = b"\0\0\0\0\x07\x06ann\x02";
+    let by_guid = [&[1; 17][..], b"\x06ann"].concat();
+    for value in [&by_id[..], &by_guid] {
+        for filter in ["total > 0", "total>0", "not total > 0", "value = ann"] {
+            assert_eq!(verdict(filter, value), undecoded, "{filter}");
+        }
+        for filter in ["ann", "value ~ ann", "value != null", "key = user-1"] {
+            assert!(matches(filter, value), "{filter}");
+        }
+    }
+    let mut by_header = record(b"\x06ann");
+    by_header.headers.push((b"__value_schema_id", Some(by_id)));
+    let filter = "total > 0".parse::<Filter>().expect("a filter");
+    assert_eq!(filter.matches(&by_header), undecoded);
 }
 
 #[test]

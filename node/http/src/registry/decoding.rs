@@ -185,11 +185,24 @@ pub fn read_decoded(
     fetched: &PartitionFetched,
     position: &mut i64,
     decoding: Option<Decoding>,
+    mut deliver: impl FnMut(Shown) -> Result<bool, ApiError>,
+) -> Result<(), ApiError> {
+    let mut refusal = Ok(());
+    let mut deliver = |shown: Shown| deliver(shown).map_err(|it| refusal = Err(it)) == Ok(true);
+    let read = match decoding {
+        Some(decoding) => read_in_portions(partition, fetched, position, decoding, deliver),
+        None => read_records(partition, fetched, position, |it| deliver(it.into())),
+    };
+    read.and(refusal)
+}
+
+fn read_in_portions(
+    partition: &TopicPartition,
+    fetched: &PartitionFetched,
+    position: &mut i64,
+    mut decoding: Decoding,
     mut deliver: impl FnMut(Shown) -> bool,
 ) -> Result<(), ApiError> {
-    let Some(mut decoding) = decoding else {
-        return read_records(partition, fetched, position, |it| deliver(it.into()));
-    };
     let (mut portion, mut bytes, mut wanted, mut delivered) =
         (Vec::new(), 0, FIRST_PORTION, Ok(()));
     let mut first = None;

@@ -145,7 +145,7 @@ pub async fn page(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError> 
     let records_max = body.max_records.map_or(PAGE_RECORDS, |Integer(it)| it);
     let query = Query {
         topic: name.into(),
-        filter: body.filter.map(|Parsed(it)| it),
+        filter: http.localized(body.filter.map(|Parsed(it)| it)),
         format: body.format.unwrap_or(Format::Json),
         is_for_import: false,
         order: body.order.unwrap_or(Order::Oldest),
@@ -185,7 +185,7 @@ pub async fn stream(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError
         .map_or(usize::MAX, |it| it as usize);
     let query = Query {
         topic: name.into(),
-        filter: http.parsed("filter")?,
+        filter: http.localized(http.parsed("filter")?),
         format: http.format()?,
         is_for_import: true,
         order: Order::ByPartition,

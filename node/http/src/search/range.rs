@@ -95,18 +95,13 @@ impl Step<'_> {
     }
 
     /// Returns false if the step has no time left for this record.
-    fn test(&mut self, shown: &Shown) -> bool {
+    fn test(&mut self, shown: &Shown) -> Result<bool, ApiError> {
         let record = &shown.record;
         let Some(left) = self.bytes_left.checked_sub(shown.stored_bytes) else {
-            return false;
+            return Ok(false);
         };
         self.bytes_left = left;
-        if self
-            .query
-            .filter
-            .as_ref()
-            .is_none_or(|it| it.matches(record))
-        {
+        if shown.passes(self.query.filter.as_ref(), &self.query.topic, self.index)? {
             let encode = if self.query.is_for_import {
                 page::encode_for_import
             } else {
@@ -120,7 +115,7 @@ impl Step<'_> {
                 json,
             });
         }
-        true
+        Ok(true)
     }
 
     /// Drops the earliest matches that the step cannot keep. Returns the offset after the last of them.
@@ -244,9 +239,9 @@ impl Range {
         let mut position = self.start;
         read_decoded(&partition, fetched, &mut position, decoding, |shown| {
             let record = &shown.record;
-            let is_tested = record.offset < self.end && !step.is_full() && step.test(&shown);
+            let is_tested = record.offset < self.end && !step.is_full() && step.test(&shown)?;
             self.timestamp = is_tested.then_some(record.timestamp).or(self.timestamp);
-            is_tested
+            Ok(is_tested)
         })?;
         self.matches = step.matches;
         self.searched_to = position;
@@ -278,10 +273,10 @@ impl Range {
         self.searched_to = first;
         read_decoded(partition, fetched, &mut position, decoding, |shown| {
             let record = &shown.record;
-            let is_tested = record.offset < self.end && step.test(&shown);
+            let is_tested = record.offset < self.end && step.test(&shown)?;
             earliest = earliest.or(is_tested.then_some(record.timestamp));
             self.searched_to = step.drop_earliest().unwrap_or(self.searched_to);
-            is_tested
+            Ok(is_tested)
         })?;
         if position < self.end {
             self.shorten_span(position);

@@ -22,7 +22,7 @@ fn read(tmp: &Path, name: &str) -> String {
 #[test]
 fn a_run_with_a_bound_meets_each_moment_and_its_story_needs_no_seed() {
     // The consumer commits what it has printed, whether or not the producer has written that.
-    let script = "$S consume t --group g -K: | $S produce u -K:";
+    let script = "$S consume t --group g --accept-loss -K: | $S produce u -K:";
     let flags = [
         "--up-to",
         "90s",
@@ -98,7 +98,8 @@ fn a_rebalance_counts_only_if_a_partition_is_taken_away() {
             .expect("created");
         let mut command = seedlog();
         let mut consumer = command
-            .args(["consume", "t", "--group", "g", "-b", cluster.bootstrap()])
+            .args(words("consume t --group g --accept-loss -b"))
+            .arg(cluster.bootstrap())
             .spawn()
             .expect("started");
         let _watched = watch(&consumer);
@@ -439,6 +440,27 @@ fn a_feed_takes_lines_and_the_folder_keeps_the_sequences() {
     [tmp, out]
         .iter()
         .for_each(|it| fs::remove_dir_all(it).expect("removed"));
+}
+
+#[test]
+fn a_feed_of_lines_gives_the_clean_records_or_names_its_fault() {
+    let tmp = scratch_dir("chaos-saved-file");
+    fs::create_dir_all(&tmp).expect("created");
+    let feed = format!("t={}", tmp.join("saved").display());
+    for (saved, code, wanted) in [
+        (&b"\xef\xbb\xbf\r\na\r\n\r\nb\r\n"[..], 0, "read a b."),
+        (b"a\rb\r", 2, "the lines end in CR alone"),
+        (b"\xff\xfea\0\n\0\n\0b\0\n\0", 2, "order mark of UTF-16"),
+    ] {
+        fs::write(tmp.join("saved"), saved).expect("written");
+        let flags = ["--feed", &feed, "--feed-format", "lines"];
+        let script = r#"echo "read $($S consume t -n 2 | tr '\n' ' ' | cut -c1-3)." >&2"#;
+        let (found, printed, out) = run("chaos-saved", &flags, script);
+        assert!(found == code && printed.contains(wanted), "{printed}");
+        assert!(!printed.contains("--raw"), "{printed}");
+        fs::remove_dir_all(out).expect("removed");
+    }
+    fs::remove_dir_all(tmp).expect("removed");
 }
 
 #[test]

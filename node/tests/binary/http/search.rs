@@ -107,6 +107,30 @@ fn a_whole_topic_is_read_as_lines_that_produce_takes() {
 }
 
 #[test]
+fn a_filter_compares_times_and_refuses_a_record_that_it_cannot_test() {
+    let site = Site::new("http-search-times");
+    let (broker, webs) = brokers(&site, 1, "");
+    let lines = b"{\"n\":1,\"at\":1797703200000}\n{\"n\":2,\"at\":1797789600000}\n";
+    client_with(&broker, &words("produce t"), lines);
+    assert_eq!(search(&webs, json!({"filter": "at < 2026-12-20"})), [1]);
+    assert_eq!(search(&webs, json!({"filter": "at >= 2026-12-20"})), [2]);
+    webs[0]
+        .with("Seedlog-UTC-Offset: 540")
+        .get("/topics/t/records?filter=at+%3C+2026-12-20")
+        .fails(42206, "2026-12-20T00:00:00+09:00");
+
+    client_with(&broker, &words("produce t"), b"\0\0\0\0\x07\x02\n");
+    for order in ["oldest", "newest"] {
+        let body = json!({"filter": "n > 0", "order": order});
+        (webs[0].post("/topics/t/records:search", body)).fails(42206, "t/0 at offset 2");
+    }
+    for route in ["records?", "events?from=start&"] {
+        let path = format!("/topics/t/{route}filter=n+%3E+0");
+        webs[0].get(&path).fails(42206, "format=decoded");
+    }
+}
+
+#[test]
 fn the_newest_records_are_found_behind_an_aborted_transaction() {
     let site = Site::new("http-search-aborted");
     let (broker, webs) = brokers(&site, 1, "");

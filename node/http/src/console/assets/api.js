@@ -40,6 +40,8 @@ export const isDenied = (error) => error?.error_code === 40301;
 export async function request(path, query = {}, options = {}) {
   const parameters = new URLSearchParams(Object.entries(query).filter(([, value]) => value != null));
   const headers = { ...(authorization && { Authorization: authorization }), ...options.headers };
+  // The console shows local times, so a filter must not take a time without a zone for UTC.
+  headers['Seedlog-UTC-Offset'] = -new Date().getTimezoneOffset();
   let response;
   try {
     response = await fetch(`${path}?${parameters}`, { ...options, headers });
