@@ -51,7 +51,7 @@ def run(binary: str, folder: Path) -> None:
         seedlog("old-admin", "group", "config", "workers", "share.auto.offset.reset=earliest")
         seedlog("old-admin", "produce", "orders", "--partition=0", text="1\n2\n3\n4\n")
         assert seedlog("old-admin", "consume", "orders", "--group=billing", "--accept-loss", "-n", "3") == "1\n2\n3\n"
-        assert seedlog("old-admin", "consume", "orders", "--queue=workers", "--accept-loss", "-n", "4") == "1\n2\n3\n4\n"
+        assert seedlog("old-admin", "consume", "orders", "--queue=workers", "--accept-loss", "-n4") == "1\n2\n3\n4\n"
         seedlog("old-admin", "topic", "trim", "orders", "--to=1", "--partition=0", "--execute")
         # Kafka answers a Fetch beyond the quota without any partition.
         seedlog("old-admin", "bench", "produce", "large", "--total=1MB", "--partitions=4", "--batch-size=16KiB")

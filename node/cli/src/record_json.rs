@@ -256,10 +256,10 @@ fn as_text(line: &[u8]) -> Result<&str, JsonError> {
 /// Finds the faults of a line that come from the way in which its file was saved.
 pub fn check_saved(json: &[u8]) -> Result<(), JsonError> {
     let text = as_text(json)?;
-    match serde_json::from_str::<IgnoredAny>(text) {
-        Err(error) if error.is_eof() && text.trim_start().starts_with(['{', '[']) => {
-            Err(JsonError::Unterminated)
-        }
+    let is_cut = serde_json::from_str::<IgnoredAny>(text).is_err_and(|it| it.is_eof());
+    match text.trim_start().chars().next() {
+        Some('{') if is_cut => Err(JsonError::Unterminated),
+        Some('[') if is_cut => Err(JsonError::Array),
         _ => Ok(()),
     }
 }

@@ -1,6 +1,6 @@
 //! A record as filters test it and as responses show it.
 
-use seedlog_client::filter::{Filter, Untestable};
+use seedlog_client::filter::{Filter, SKIP_ADVICE, Untestable};
 use seedlog_net::records::Borrowed;
 use seedlog_schema::decoder::Decoded;
 
@@ -48,17 +48,15 @@ impl<'a> Shown<'a> {
         verdict.map_err(|why| {
             let schema_error = self.schemas.iter().flatten().find_map(|it| it.err());
             let advice = match (&why, schema_error) {
-                (Untestable::Undecoded(_), Some(error)) => {
-                    format!("; it cannot be decoded: {error}")
-                }
                 (Untestable::Undecoded(_), None) => {
-                    "; format=decoded reads it if it has a schema".into()
+                    "format=decoded reads it if it has a schema".into()
                 }
-                _ => String::new(),
+                (Untestable::Undecoded(_), Some(error)) => format!("{error}; {SKIP_ADVICE}"),
+                (Untestable::Incomparable(_), _) => SKIP_ADVICE.into(),
             };
             let offset = self.record.offset;
             ApiError::invalid(format!(
-                "filter: cannot test {topic}/{index} at offset {offset}: {why}{advice}"
+                "filter: cannot test {topic}/{index} at offset {offset}: {why}; {advice}"
             ))
         })
     }

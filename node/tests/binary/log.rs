@@ -117,7 +117,7 @@ fn admin_requests_name_their_client_and_rebalances_their_cause() {
     );
     assert_eq!(
         line["message"],
-        "a client asked to create topic t (partitions=1, retention.ms=5000000)"
+        "a client asked to create topic t (retention.ms=5000000)"
     );
     assert!(
         line["client_address"].to_string().contains("127.0.0.1:"),

@@ -3,7 +3,7 @@
 use std::mem;
 
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::filter::Untestable;
+use seedlog_client::filter::{SKIP_ADVICE, Untestable};
 use seedlog_net::records::Record;
 
 use super::fetch::Fetched;
@@ -77,12 +77,12 @@ impl<'a> Selection<'a> {
         let is_match = filter.matches(&record).map_err(|why| {
             let advice = match why {
                 Untestable::Undecoded(_) if !self.options.decode => {
-                    "; --decode reads it if it has a schema"
+                    "--decode reads it if it has a schema"
                 }
-                _ => "",
+                _ => SKIP_ADVICE,
             };
             CommandError::failed(format!(
-                "the filter cannot test {partition} at offset {offset}: {why}{advice}"
+                "the filter cannot test {partition} at offset {offset}: {why}; {advice}"
             ))
         })?;
         let may_miss = !self.options.decode && !is_match && filter.may_miss(&record);

@@ -27,11 +27,16 @@ use expression::Expression;
 pub use verdict::Untestable;
 
 const BYTES_MAX: usize = 1_024;
+/// A filter with this prefix takes a record that it cannot test for one that does not match.
+const SKIP_ERRORS: &str = "skip-errors:";
+/// The way out for a topic with a few odd records.
+pub const SKIP_ADVICE: &str = "`skip-errors:` before the filter passes over such records";
 
 #[derive(Clone, Debug)]
 pub struct Filter {
     expression: Expression,
     zone: Zone,
+    skips_errors: bool,
 }
 
 impl FromStr for Filter {
@@ -41,8 +46,10 @@ impl FromStr for Filter {
         if text.len() > BYTES_MAX {
             return Err(format!("the filter has more than {BYTES_MAX} bytes"));
         }
+        let rest = text.trim_start().strip_prefix(SKIP_ERRORS);
         Ok(Filter {
-            expression: grammar::parse(text)?,
+            expression: grammar::parse(rest.map_or(text, str::trim_start))?,
+            skips_errors: rest.is_some(),
             zone: Zone::UTC,
         })
     }
@@ -60,6 +67,9 @@ impl Filter {
     }
 
     pub fn matches(&self, record: &Borrowed) -> Result<bool, Untestable> {
-        self.expression.matches(record, &self.zone)
+        match self.expression.matches(record, &self.zone) {
+            Err(_) if self.skips_errors => Ok(false),
+            verdict => verdict,
+        }
     }
 }

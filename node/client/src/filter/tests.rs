@@ -396,6 +396,8 @@ fn a_field_that_cannot_be_compared_is_refused_with_the_cause() {
         let error = verdict_on(filter, field).expect_err(filter);
         assert!(error.contains(cause), "{filter}: {error}");
     }
+    assert_eq!(verdict_on("skip-errors: not v > 5", r#""$9""#), Ok(false));
+    assert_eq!(verdict_on("skip-errors: not v > 5", "1"), Ok(true));
     // The rest of the filter decides.
     assert_eq!(verdict_on("v > 5", r#"["$9", 9]"#), Ok(true));
     assert_eq!(verdict_on("v > 5 or v ~ 9", r#""$9""#), Ok(true));

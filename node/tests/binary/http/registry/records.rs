@@ -194,14 +194,20 @@ fn filters_of_searches_and_tails_test_decoded_records_and_others_keep_their_byte
             }
         }
     };
+    // One record names a schema that does not exist.
+    let body = json!({"format": "decoded", "filter": "value.id = -1", "start": "-2"});
+    (webs[1].post("/topics/t/records:search", body)).fails(42206, "Schema 99 not found");
     let mut keys = Vec::from_iter(
-        search("value.id >= 6500")
+        search("skip-errors: value.id >= 6500")
             .iter()
             .map(|it| it["key"].as_i64()),
     );
     keys.sort();
     assert_eq!(keys, Vec::from_iter((6_500..9_000).map(Some)));
-    assert_eq!(search("value.id = -1")[0]["value_schema_id"], 2);
+    assert_eq!(
+        search("skip-errors: value.id = -1")[0]["value_schema_id"],
+        2
+    );
     let lost = &search("key = lost")[0];
     assert_eq!(
         (&lost["value"], &lost["schema_error"]),
@@ -209,7 +215,7 @@ fn filters_of_searches_and_tails_test_decoded_records_and_others_keep_their_byte
     );
     let mut tail = Tail::open(
         &webs[2],
-        "/topics/t/events?from=start&format=decoded&filter=value.id%3D8999",
+        "/topics/t/events?from=start&format=decoded&filter=skip-errors:value.id%3D8999",
     );
     assert_eq!(tail.next().1["value"], json!({"id": 8999, "note": null}));
 }
