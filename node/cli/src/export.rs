@@ -53,7 +53,7 @@ pub struct Export {
     isolation: String,
 }
 
-/// Runs `export`. It fails at the end if anything was unreadable.
+/// Runs `export`. It fails at the end if anything was unreadable, or is not in this directory.
 pub fn run(options: &Export) -> Result<(), CommandError> {
     let (source, catalog) = Source::open(&options.data)?;
     let mut exporter = Exporter {
@@ -61,6 +61,7 @@ pub fn run(options: &Export) -> Result<(), CommandError> {
         only_partition: options.partition,
         is_read_committed: options.isolation == "read_committed",
         damaged_places: 0,
+        incomplete: Vec::new(),
         escapes: options.to.is_none() && io::stdout().is_terminal(),
         bar: ProgressBar::hidden(),
         above_watermark: AboveWatermark::default(),
@@ -86,13 +87,16 @@ pub fn run(options: &Export) -> Result<(), CommandError> {
         .read_errors()
         .iter()
         .for_each(|it| report_error(it));
-    match (written, exporter.damaged_places) {
-        (Ok(()), 1..) => Err(CommandError::failed(format!(
-            "{}: the export is incomplete, because of the damage named above",
-            options.data.display()
-        ))),
-        (written, _) => written,
-    }
+    written?;
+    let why = match &exporter.incomplete[..] {
+        _ if exporter.damaged_places > 0 => "of the damage named above".into(),
+        [] => return Ok(()),
+        names => format!("this directory lacks records of {}", names.join(", ")),
+    };
+    Err(CommandError::failed(format!(
+        "{}: the export is incomplete, because {why}",
+        options.data.display()
+    )))
 }
 
 impl Export {
@@ -182,6 +186,8 @@ struct Exporter {
     only_partition: Option<u32>,
     is_read_committed: bool,
     damaged_places: usize,
+    /// The partitions of which other brokers or the remote store have more than this directory.
+    incomplete: Vec<String>,
     /// The records go to a terminal.
     escapes: bool,
     bar: ProgressBar,
@@ -236,6 +242,10 @@ impl Exporter {
         }
         out.flush()?;
         let (name, total) = (&topic.name, topic.partition_count);
+        let all = (0..total.unwrap_or(0)).filter(|_| self.only_partition.is_none());
+        let elsewhere = all.filter(|it| !topic.partitions.contains_key(it));
+        self.incomplete
+            .extend(elsewhere.map(|it| format!("{name}/{it}")));
         let above = std::mem::take(&mut self.above_watermark);
         if above.records > 0 {
             self.note(&format!("{name}: the export has {} above the stored high watermark, which may never have been acknowledged; \
@@ -300,6 +310,9 @@ impl Exporter {
             ));
         }
         self.note_doubts(&name, partition, &tally);
+        if partition.archive_start.is_some() || partition.is_out_of_sync {
+            self.incomplete.push(name);
+        }
         Ok(tally.records)
     }
 

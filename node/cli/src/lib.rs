@@ -107,7 +107,7 @@ enum Command {
     /// running on the directory. Exits with 1 for a problem, but not for a warning.
     Doctor(doctor::Doctor),
     /// Write the records of a stopped broker as JSON lines for `produce --format json`, without changing its data
-    /// directory. Exits with 1 if some are unreadable.
+    /// directory. Exits with 1 if a topic is incomplete: damaged, or partly on other brokers or in the remote store.
     Export(export::Export),
     /// Make a stopped node the only voter of its cluster, after half of the voters or more are lost for good. First says
     /// what may be lost, and asks.

@@ -426,17 +426,19 @@ fn one_node_of_a_lost_cluster_exports_its_replicas_and_says_what_is_doubtful() {
     }
     drop(brokers);
     for id in [1, 2, 3] {
-        let (records, notes) = exported(&dir(id), "");
-        assert_eq!(records, wanted, "{notes}");
+        let out = export(&dir(id), "");
+        let notes = failed(&out);
+        assert_eq!(parsed(&out.stdout), wanted, "{notes}");
         for note in [
             "single: 0 records from 1 of 3 partitions",
+            "this directory lacks records of single/",
             "__consumer_offsets: left out",
         ] {
             assert!(notes.contains(note), "{notes}");
         }
     }
     // The high watermark is stored lazily, so a crash leaves the last batches above it.
-    let notes = String::from_iter([1, 2, 3].map(|id| exported(&dir(id), "").1));
+    let notes = String::from_iter([1, 2, 3].map(|id| exported(&dir(id), "-t t").1));
     assert!(notes.contains("above the stored high watermark"), "{notes}");
     fs::remove_dir_all(&data).expect("removed");
 }
