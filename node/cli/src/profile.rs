@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::arguments::error::ArgumentError;
 use crate::arguments::profiles::{self, Profiles, SERVERS};
 use crate::arguments::{environment, jaas, overriding_default_profile};
-use crate::command_config::{self, Properties, registry};
+use crate::command_config::{self, INSECURE, Properties, registry};
 use crate::error::CommandError;
 use crate::output::{Output, or_dash, print_json, print_rows};
 use crate::target::{DEFAULT_ADDRESS, addresses};
@@ -71,6 +71,9 @@ pub struct Set {
     /// URL of the cluster's schema registry. With --user, that login goes there too.
     #[arg(long = "registry", value_name = "URL", value_parser = crate::schema::urls)]
     registry_url: Option<String>,
+    /// Allow the password to go beyond loopback without TLS: with PLAIN, or to a registry with http://.
+    #[arg(long)]
+    insecure: bool,
 }
 
 impl From<ArgumentError> for CommandError {
@@ -177,6 +180,7 @@ impl Set {
                 "schema.registry.",
                 "basic.auth.",
                 "bearer.auth.token",
+                INSECURE,
             ]
             .iter()
             .any(|it| key.starts_with(it))
@@ -199,7 +203,11 @@ impl Set {
                     .map(|_| (registry::SOURCE.into(), "SASL_INHERIT".into())),
             );
         }
-        command_config::of_keys(&keys).map_err(CommandError::Failed)?;
+        keys.extend(self.insecure.then(|| (INSECURE.into(), "true".into())));
+        let config = command_config::of_keys(&keys).map_err(CommandError::Failed)?;
+        for url in self.registry_url.iter().flat_map(|it| it.split(',')) {
+            crate::schema::with_login(url, &config.registry, config.security.is_insecure)?;
+        }
         Ok(keys)
     }
 }

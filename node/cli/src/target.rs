@@ -31,6 +31,9 @@ pub struct Target {
     /// Connect without TLS and without a login, whatever a variable or the default profile says.
     #[arg(long, global = true, conflicts_with_all = ["command_config", "profile"])]
     plaintext: bool,
+    /// Allow passwords and tokens to go beyond loopback without TLS.
+    #[arg(long, global = true)]
+    insecure: bool,
 }
 
 /// The matches of the innermost subcommand that has these flags.
@@ -76,7 +79,9 @@ impl Target {
 
     /// How to secure each connection.
     pub fn security(&self) -> Security {
-        self.command_config.clone().unwrap_or_default().security
+        let mut security = self.command_config.clone().unwrap_or_default().security;
+        security.is_insecure |= self.insecure;
+        security
     }
 
     /// What the file of `--command-config` says about the schema registry.

@@ -77,6 +77,7 @@ impl BrokerConnection {
         security: &Security,
     ) -> Result<BrokerConnection, ClientError> {
         security.check()?;
+        security.check_login_at(&with_port(address))?;
         let mut connection = BrokerConnection::open(address, timeout, security)?;
         connection.log_in()?;
         Ok(connection)
@@ -361,6 +362,13 @@ impl BrokerConnection {
 
     /// Sends a request without waiting. Returns its correlation id.
     pub fn send(&mut self, request: &Request) -> Result<i32, ClientError> {
+        // A salted password is enough to log in with SCRAM.
+        if matches!(request, Request::AlterUserScramCredentials(it) if !it.upsertions.is_empty())
+            && !self.security.may_send_password(&self.address)
+        {
+            let address = self.address.clone();
+            return Err(ClientErrorKind::PasswordInClearText { address }.into());
+        }
         self.renew_session()?;
         self.write_request(request)
     }

@@ -27,6 +27,10 @@ pub struct ClientError {
     pub retry_for: Duration,
 }
 
+/// What follows the name of a secret in the message that refuses to send it.
+pub const IN_CLEAR_TEXT: &str = "would cross the network in clear text; use TLS, or on a private network give \
+     --insecure, or insecure=true in the client properties";
+
 /// The cause of a [`ClientError`].
 #[derive(Debug, thiserror::Error)]
 pub enum ClientErrorKind {
@@ -37,6 +41,8 @@ pub enum ClientErrorKind {
     },
     #[error(transparent)]
     Login(LoginError),
+    #[error("{address}: the new password {}", IN_CLEAR_TEXT)]
+    PasswordInClearText { address: String },
     #[error(transparent)]
     Random(RandomError),
     #[error("no broker is known")]

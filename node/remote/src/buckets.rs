@@ -23,12 +23,18 @@ pub type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// The metadata service of EC2 and of Azure.
 const METADATA_SERVICE: &str = "http://169.254.169.254";
 const ECS_AGENT: &str = "http://169.254.170.2";
+/// The agents of ECS and EKS, which run on the host itself. As in AWS's own libraries, only they get a token without TLS.
+const AGENT_HOSTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
 
 struct Setup<'a> {
     flags: &'a RemoteFlags,
     variables: Variables<'a>,
     credentials: Credentials,
     servers: Vec<Server>,
+}
+
+fn is_agent(url: &str) -> bool {
+    Url::parse(url).is_some_and(|it| AGENT_HOSTS.contains(&&it.address.host[..]))
 }
 
 /// Finishes a builder. The library's three share no trait.
@@ -170,9 +176,10 @@ impl Setup<'_> {
                     }
                     None => {
                         let url = self.required(&["AWS_CONTAINER_CREDENTIALS_FULL_URI"])?;
+                        let is_agent = is_agent(&url);
                         settings.push((
                             S3Key::ContainerCredentialsFullUri,
-                            self.allow("AWS_CONTAINER_CREDENTIALS_FULL_URI", url, true)?,
+                            self.allow("AWS_CONTAINER_CREDENTIALS_FULL_URI", url, is_agent)?,
                         ));
                         settings.push((
                             S3Key::ContainerAuthorizationTokenFile,

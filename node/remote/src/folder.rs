@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -64,6 +64,14 @@ impl Folder {
             let synced = fs::File::open(&path).and_then(|it| it.sync_all());
             synced.map_err(|it| format!("{}: {it}", path.display()))
         })
+    }
+}
+
+/// Leaves a directory to its owner, if all users have access to it. One that only a group shares stays as it is.
+pub fn close_to_others(directory: &Path) -> io::Result<()> {
+    match fs::metadata(directory)?.mode() & 0o007 {
+        0 => Ok(()),
+        _ => fs::set_permissions(directory, fs::Permissions::from_mode(0o700)),
     }
 }
 

@@ -19,7 +19,7 @@ use seedlog_core::contract::{RemoteDone, RemoteError, RemoteRequest, RemoteResul
 use crate::buckets::{self, Variables};
 use crate::connector::ANSWERS;
 use crate::flags::{OpenError, RemoteFlags};
-use crate::folder::{Folder, remove_abandoned};
+use crate::folder::{Folder, close_to_others, remove_abandoned};
 
 /// The deadline of an operation, from the credentials to the last byte. Each MiB adds a second.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -142,6 +142,14 @@ impl Store {
     /// The directory or the URL. It has no secret.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Closes this cluster's directory in a folder, if every user can open it. Older builds have left it so. It blocks.
+    pub(crate) fn make_private(&self, cluster: &str) {
+        // The directory may not exist yet, and some file systems have no modes.
+        if let Some(folder) = &self.folder {
+            _ = close_to_others(&folder.path.join(cluster));
+        }
     }
 
     /// Removes what this cluster's crashed uploads have left in a folder. It blocks.

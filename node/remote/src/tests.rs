@@ -273,3 +273,18 @@ fn wrong_flags_are_refused_without_quoting_a_secret() {
         assert!(text.contains(wanted) && !text.contains("SECRET@"), "{text}");
     }
 }
+
+#[test]
+fn the_token_for_an_agent_leaves_the_host_only_with_tls() {
+    let variables = [
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://agent.invalid"),
+        ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "token"),
+    ];
+    let opened = open(
+        "s3://b",
+        "http://127.0.0.1:1",
+        Credentials::Container,
+        &variables,
+    );
+    assert!(opened.is_err_and(|it| it.contains("--remote-insecure")));
+}

@@ -29,6 +29,9 @@ impl StoreThread {
             .build()?;
         let (store, places) = (Arc::new(store), Arc::new(Semaphore::new(operations)));
         let tidied = store.clone();
+        let closed = store.clone();
+        let own = cluster.clone();
+        runtime.spawn_blocking(move || closed.make_private(&own));
         runtime.spawn(async move {
             loop {
                 tokio::time::sleep(TIDY_INTERVAL).await;

@@ -7,6 +7,7 @@ mod balance;
 mod bench;
 mod chaos;
 mod check;
+mod clear_text;
 mod cluster;
 mod command_config;
 mod commands;

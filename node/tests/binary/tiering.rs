@@ -428,6 +428,26 @@ fn an_export_names_the_offsets_that_it_lacks() {
             .contains("t/0: offsets 0 to 29 are only in the remote store"),
         "{out:?}"
     );
+    assert!(failed(&out).contains("lacks records of t/0"), "{out:?}");
+}
+
+#[test]
+fn only_the_brokers_user_can_read_a_folder() {
+    let site = Site::new("tier-private");
+    stop(&mut with_archive(&site), "-TERM");
+    let find = |test: &str| {
+        let mut command = std::process::Command::new("find");
+        command.arg(site.0.join("store")).args(words(test));
+        String::from_utf8(output_of(&mut command).stdout).expect("paths")
+    };
+    assert_ne!(find("-type f"), "");
+    assert_eq!(find("-mindepth 1 -perm /077"), "");
+
+    // An older build has left this cluster's directory open.
+    find("-mindepth 1 -maxdepth 1 -exec chmod 755 {} +");
+    assert_ne!(find("-mindepth 1 -perm /077"), "");
+    let _broker = broker_in(&site, "data");
+    until(|| find("-mindepth 1 -perm /077"), str::is_empty);
 }
 
 #[test]

@@ -9,9 +9,13 @@ mod tls;
 use std::collections::BTreeMap;
 
 use seedlog_client::security::Security;
+use seedlog_core::config::boolean;
 
 use crate::arguments::{file, properties};
 pub use sasl::{login, mechanism};
+
+/// With the value `true`, passwords and tokens may go beyond loopback without TLS. Kafka's tools ignore the key.
+pub const INSECURE: &str = "insecure";
 
 pub type Properties = BTreeMap<String, String>;
 
@@ -62,8 +66,12 @@ pub fn of_keys(all: &Properties) -> Result<CommandConfig, String> {
         }
     };
     let login = has_login.then(|| login(all)).transpose()?;
+    let mut security = Security::new(has_tls.then(|| tls::config(all)).transpose()?, login);
+    security.is_insecure = all.get(INSECURE).map_or(Ok(false), |it| {
+        boolean(INSECURE, it).or(Err("insecure must be true or false"))
+    })?;
     Ok(CommandConfig {
-        security: Security::new(has_tls.then(|| tls::config(all)).transpose()?, login),
+        security,
         servers: all
             .get("bootstrap.servers")
             .or(all.get("metadata.broker.list"))

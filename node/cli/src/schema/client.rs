@@ -10,6 +10,7 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use rustls::ClientConfig;
 use seedlog_base::http_client::{Connection, Failure, Url, read_body};
+use seedlog_client::error::IN_CLEAR_TEXT;
 use seedlog_schema::error::Error;
 use seedlog_schema::schema::{Reference, SchemaType};
 use serde::de::DeserializeOwned;
@@ -55,6 +56,23 @@ fn parse_url(text: &str) -> Result<(Url, Option<String>), &'static str> {
         url,
         login.map(|it| basic(&Vec::from_iter(percent_decode_str(it)))),
     ))
+}
+
+/// Splits a URL into itself and the `Authorization` that goes there.
+pub fn with_login(
+    text: &str,
+    keys: &RegistryKeys,
+    is_insecure: bool,
+) -> Result<(Url, Option<String>), CommandError> {
+    let (url, own) = parse_url(text).map_err(CommandError::Flags)?;
+    let authorization = own.or(keys.authorization().map_err(CommandError::failed)?);
+    if authorization.is_some() && !(url.has_tls() || url.address.is_loopback() || is_insecure) {
+        return Err(CommandError::failed(format!(
+            "{}: the login for the schema registry {IN_CLEAR_TEXT}",
+            url.without_query()
+        )));
+    }
+    Ok((url, authorization))
 }
 
 /// Checks a list of URLs.
@@ -141,7 +159,6 @@ impl RegistryFlags {
             "give the schema registry with --registry URL, or save it in the profile",
         ))?;
         let server = |text: &str| {
-            let (url, own) = parse_url(text).map_err(CommandError::Flags)?;
             // A file that names its registry keeps its secrets from any other.
             let is_other = keys
                 .url()
@@ -151,8 +168,9 @@ impl RegistryFlags {
             } else {
                 &keys
             };
+            let (url, authorization) = with_login(text, keys, target.security().is_insecure)?;
             Ok(Server {
-                authorization: own.or(keys.authorization().map_err(CommandError::failed)?),
+                authorization,
                 tls: url
                     .has_tls()
                     .then(|| keys.tls())

@@ -14,7 +14,7 @@ use seedlog_schema::schema::{Reference, SchemaType};
 use seedlog_schema::state::{Level, Mode};
 use serde_json::{Value, json};
 
-pub use client::{RegistryFlags, urls};
+pub use client::{RegistryFlags, urls, with_login};
 
 use crate::confirmation::confirm;
 use crate::error::CommandError;

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
+use rustix::fs::Mode;
 use seedlog_base::logging::writer::{self, LogOptions, log};
 use seedlog_base::os::IS_PORTABLE;
 use seedlog_server::options::Options;
@@ -23,6 +24,8 @@ pub fn serve(
     run: impl FnOnce() -> Result<(), CommandError>,
 ) -> ExitCode {
     panics::exit_on_panic();
+    // The library for the remote store takes no mode for its files, and they lie outside the private data directory.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
     writer::start_log(options);
     arguments
         .warnings
