@@ -19,7 +19,8 @@ pub struct TopicDefaults {
     message_max_bytes: Option<i64>,
     min_isr: Option<i64>,
     replication_factor: Option<i64>,
-    initial_configs: &'static [(String, String)],
+    further_configs: &'static [(String, String)],
+    of_variables: &'static [String],
 }
 
 impl TopicDefaults {
@@ -34,7 +35,8 @@ impl TopicDefaults {
         message_max_bytes: None,
         min_isr: None,
         replication_factor: None,
-        initial_configs: &[],
+        further_configs: &[],
+        of_variables: &[],
     };
 
     /// The name, default and meaning of each setting.
@@ -113,23 +115,33 @@ impl TopicDefaults {
         Ok(self)
     }
 
-    /// Returns these defaults with further configs for all brokers, by name and value. Only a new cluster takes them,
-    /// and only those that [`crate::metadata::check_cluster_configs`] accepts.
-    pub fn with_initial_configs(
+    /// Returns these defaults with what only Kafka's file and variables give. `further_configs` are configs for all
+    /// brokers that [`crate::metadata::check_cluster_configs`] accepts. `of_variables` are the names of the settings that
+    /// come from a `KAFKA_*` variable.
+    pub fn with_kafka_keys(
         self,
-        initial_configs: &'static [(String, String)],
+        further_configs: &'static [(String, String)],
+        of_variables: &'static [String],
     ) -> TopicDefaults {
         TopicDefaults {
-            initial_configs,
+            further_configs,
+            of_variables,
             ..self
         }
     }
 
-    pub(crate) fn initial_configs(&self) -> &'static [(String, String)] {
-        self.initial_configs
+    /// Whether a single broker of an older build has ignored the source of this config, at least after its first start.
+    pub(crate) fn was_ignored(&self, config: &str) -> bool {
+        let sets_it = |name: &String| match &name[..] {
+            "log.retention.hours" | "log.retention.minutes" => config == "log.retention.ms",
+            name => config == name,
+        };
+        config == "min.insync.replicas"
+            || self.further_configs.iter().any(|it| it.0 == config)
+            || self.of_variables.iter().any(sets_it)
     }
 
-    /// Returns the values to write into the metadata, sorted by their config names there.
+    /// Returns the values to write into the metadata, by their config names there.
     pub fn cluster_configs(&self) -> Vec<(&'static str, String)> {
         let in_ms = |time: Option<i64>, unit: i64| time.map(|it| (it * unit).max(-1));
         let retention_ms = self
@@ -145,8 +157,10 @@ impl TopicDefaults {
             ("message.max.bytes", text(self.message_max_bytes)),
             ("min.insync.replicas", text(self.min_isr)),
         ];
+        let further = self.further_configs.iter();
         all.into_iter()
             .filter_map(|(name, value)| Some((name, value?)))
+            .chain(further.map(|(name, value)| (&name[..], value.clone())))
             .collect()
     }
 

@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::config_checks::{
     Set, check_cluster, check_dead_letter_name, check_level, check_topic, entries,
 };
-use super::defaults::{MIN_ISR, with_fallbacks};
+use super::defaults::{sender_of, take_settings, with_fallbacks};
 use super::removal::check_decommission;
 use super::security::authorizer;
+use super::setting_values::MIN_ISR;
 use super::space::{Budget, Refusal, doubled, invalid_config, invalid_request, split};
 use super::{archives, mirrors};
 use crate::api::*;
@@ -152,7 +153,7 @@ fn alter_one(
     }
     check_level(image, &set)?;
     let configs = match asked.resource_type {
-        RESOURCE_BROKER if name.is_empty() => with_fallbacks(config, image, entries(&set)),
+        RESOURCE_BROKER if name.is_empty() => with_fallbacks(image, &set),
         _ => entries(&set),
     };
     if configs == before {
@@ -191,14 +192,17 @@ fn alter_resource(
     config: &Config,
     asked: &ConfigChanges,
     replaces: bool,
-) -> Result<[Option<Record>; 2], Refusal> {
+) -> Result<Vec<Record>, Refusal> {
+    if let Some(node) = sender_of(image, asked).filter(|_| replaces) {
+        return take_settings(budget, image, config, node, asked);
+    }
     let of_authorizer = authorizer::alter(budget, image, config, asked)?;
     let mut others = asked.clone();
     others
         .configs
         .retain(|it| !authorizer::is_own(asked.resource_type, &asked.resource_name, &it.name));
     let of_others = alter_one(budget, image, config, &others, replaces)?;
-    Ok([of_others, of_authorizer])
+    Ok(of_others.into_iter().chain(of_authorizer).collect())
 }
 
 /// Returns the topic whose data loss these changes acknowledge, if any.
@@ -256,8 +260,7 @@ pub(super) fn alter(
             }
             Ok(records)
         });
-        let (error, error_message) =
-            split(outcome.map(|it| records.extend(it.into_iter().flatten())));
+        let (error, error_message) = split(outcome.map(|it| records.extend(it)));
         ResourceAltered {
             error,
             error_message,

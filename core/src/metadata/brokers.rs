@@ -49,8 +49,7 @@ pub fn begin_epoch<'a>(
             Record::Member(at_level(level, member))
         }));
     }
-    records.extend(super::defaults::store_settings(config, image));
-    records.extend(super::initial_configs::store(config, image, &records));
+    records.extend(super::defaults::store_settings(config, image, &records));
     records
 }
 

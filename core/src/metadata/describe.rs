@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::defaults::MIN_ISR;
+use super::setting_values::MIN_ISR;
 use super::space::{Refusal, check_name, invalid_request};
 use crate::api::*;
 use crate::codec::Wire;

@@ -6,7 +6,7 @@ use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, OpOwner, PartId, ShardId};
 use crate::image::{AuthorizerMode, OFFSETS_TOPIC, Record};
 use crate::ledger::{Ledger, Ledgers};
-use crate::metadata::{METADATA, overridden_configs, overridden_settings};
+use crate::metadata::{METADATA, overridden_settings};
 use crate::partition::{Replica, Watermark};
 use crate::quorum::lease;
 use crate::requests::{Lookup, send_group_event};
@@ -347,7 +347,6 @@ impl Shard {
         } else if begins {
             let notes = &mut turn.out.notes;
             notes.extend(overridden_settings(turn.config, &image));
-            notes.extend(overridden_configs(turn.config, &image));
         }
         while let Some(released) = self.storage.next_released() {
             self.released(now, released, out);

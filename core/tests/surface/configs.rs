@@ -328,15 +328,16 @@ fn a_single_broker_follows_its_settings_unless_a_request_overrides_them() {
 }
 
 #[test]
-fn the_min_isr_is_stored_at_the_first_start_and_cannot_be_deleted() {
+fn the_min_isr_follows_the_settings_and_cannot_be_deleted() {
     let name = "min.insync.replicas";
     let mut broker = Broker::with(&[(name, "2")], Default::default());
-    assert_eq!(broker.restart_with(&[(name, "3")]), [name]);
+    assert_eq!(broker.restart_with(&[(name, "3")]), [""; 0]);
+    broker.restart_with(&[]);
     let deleted = alter(&mut broker, BROKERS, &[(OPERATION_DELETE, name, "")]);
     assert_eq!(deleted, ErrorCode::InvalidConfig);
     assert_eq!(
         value(&mut broker, BROKERS, name),
-        ("2".into(), SOURCE_CLUSTER)
+        ("3".into(), SOURCE_CLUSTER)
     );
 }
 

@@ -89,6 +89,9 @@ pub enum Query {
     Report(SeriesLimits, oneshot::Sender<ShardReport>),
     /// The share groups that name a dead letter topic. A shard without metadata drops the sender.
     DeadLetterConfigs(oneshot::Sender<BTreeMap<String, DeadLetterConfig>>),
+    /// The request that gives the cluster this node's settings, or why the node must not start with them. A shard
+    /// without metadata drops the sender.
+    SettingsRequest(oneshot::Sender<Result<Option<Request>, String>>),
     /// Whether the client has the right on each resource. A shard without metadata drops the sender.
     Rights(Box<RightsQuery>, oneshot::Sender<Vec<bool>>),
 }

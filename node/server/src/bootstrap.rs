@@ -123,13 +123,14 @@ fn create(user: &BootstrapUser, shards: &[Shard]) -> Result<Line, ServerError> {
     Ok(line.with("principal", format!("User:{}", user.name)))
 }
 
-/// Creates the user, if there is one, and completes once all these data shards know the outcome. Returns the mode that
-/// is then in force, unless the shards are stopping.
+/// Submits the node's settings, and creates the user, if there is one. Completes once all these data shards know the
+/// outcome. Returns the mode that is then in force, unless the shards are stopping.
 pub async fn run(
     user: Option<BootstrapUser>,
     shards: Vec<Shard>,
     label: Option<NodeId>,
 ) -> Result<Option<AuthorizerMode>, ServerError> {
+    crate::cluster_configs::run(shards.clone(), label).await?;
     let first = shards[0].clone();
     if let Some(user) = user {
         let (done, outcome) = oneshot::channel();

@@ -49,6 +49,8 @@ pub enum ServerError {
     Decommissioned(String),
     #[error("cannot create the user of --bootstrap-user: {0}")]
     Bootstrap(String),
+    #[error("{0}")]
+    Settings(String),
     #[error("the shard threads ended unexpectedly")]
     ShardsGone,
     #[error(

@@ -9,6 +9,7 @@ mod acceptor;
 mod bootstrap;
 pub mod broker;
 mod budgets;
+mod cluster_configs;
 mod cpu_pool;
 mod dead_letters;
 pub mod descriptors;

@@ -19,6 +19,7 @@ use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{Effects, Halt, Input, Origin, ShardEvent};
 use seedlog_core::ids::{ConnId, NodeId, PartitionId, RequestId, ShardId};
 use seedlog_core::image::DeadLetterConfig;
+use seedlog_core::metadata::settings_request;
 use seedlog_core::principal::Identity;
 use seedlog_core::secret::Secret;
 use seedlog_core::shard::Shard;
@@ -364,6 +365,11 @@ impl ShardLoop {
                     .image()
                     .map(|it| writer.send(DeadLetterConfig::all(it))),
             ),
+            Query::SettingsRequest(caller) => {
+                if let Some(image) = self.shard.image() {
+                    let _ = caller.send(settings_request(self.shard.config(), image));
+                }
+            }
             Query::Rights(query, caller) if self.shard.image().is_some() => {
                 let (identity, operation, resource) =
                     (&query.identity, query.operation, query.resource);

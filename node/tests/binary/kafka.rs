@@ -109,19 +109,20 @@ fn broker_config(broker: &Broker, id: &str, key: &str) -> String {
 }
 
 #[test]
-fn a_cluster_keeps_its_bootstrap_settings_and_a_broker_with_others_warns() {
+fn a_broker_takes_the_clusters_configs_and_warns_of_a_setting_that_a_request_overrides() {
     let data = scratch_dir("settings");
     let first = " --config log.retention.hours=24 --config min.insync.replicas=3";
     let [one, two, mut three] = [1, 2, 3]
         .map(|id| start_member(&data, 8600, id, first))
         .map(ready);
+    client(&three, &words("cluster config set min.insync.replicas=2"));
     assert_eq!(stop(&mut three, "-TERM"), Some(0));
-    let later = " --config min.insync.replicas=1 --config max.connections=77";
+    let later = " --config log.retention.hours=24 --config min.insync.replicas=1 --config max.connections=77";
     let mut three = ready(start_member(&data, 8600, 3, later));
     let warning = logged(&mut three.process, "configured with min.insync.replicas=1");
     assert!(warning.contains("--entity-default --alter"), "{warning}");
     for (key, value) in [
-        ("min.insync.replicas", "3"),
+        ("min.insync.replicas", "2"),
         ("log.retention.ms", "86400000"),
         ("max.connections", "77"),
         (

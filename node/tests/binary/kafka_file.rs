@@ -1,21 +1,25 @@
-//! The keys of `server.properties` that are configs of the whole cluster.
+//! The settings that are configs of the whole cluster, from flags, `server.properties` and `KAFKA_*` variables.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
 use crate::cluster::{logged, member};
 use crate::process::*;
+use crate::security::Site;
 
 const LIMIT: &str = "group.share.delivery.count.limit";
 const KEYS: &str =
     "group.share.delivery.count.limit=8\nlog.roll.hours=2\nlog.cleaner.min.compaction.lag.ms=9\n";
+const HOURS: &str = "KAFKA_LOG_RETENTION_HOURS";
 
-fn file_in(folder: &Path) -> PathBuf {
-    fs::create_dir_all(folder).expect("created");
-    let path = folder.join("server.properties");
-    fs::write(&path, KEYS).expect("written");
-    path
+fn file_in(site: &Site) -> PathBuf {
+    site.write("server.properties", KEYS);
+    site.0.join("server.properties")
+}
+
+fn node(site: &Site, ports: usize, id: usize, more: &str) -> Command {
+    let flags = format!("--cluster-id test --format-if-empty --shards 1 {more}");
+    member(&site.0.join(id.to_string()), ports, id, flags.trim_end())
 }
 
 fn configs(broker: &Broker) -> String {
@@ -34,22 +38,16 @@ fn assert_in_force(broker: &Broker) {
     }
 }
 
-/// Returns the command that the broker's warning advises.
-fn advised(broker: &mut Broker, in_force: u8) -> String {
-    let start = format!("configured with {LIMIT}=8, but the cluster's value {in_force} applies");
-    let rest = logged(&mut broker.process, &start);
-    rest.split('`').nth(1).expect("a command").into()
+fn retention_hours(broker: &Broker) -> String {
+    let row = client(broker, &words("cluster config get log.retention.hours"));
+    row.split('\t').nth(1).expect("a value").into()
 }
 
 #[test]
 fn a_new_cluster_takes_the_keys_and_a_restart_undoes_no_later_change() {
-    let folder = scratch_dir("file-of-three");
-    let file = file_in(&folder);
-    let flags = format!(
-        "--cluster-id test --format-if-empty --shards 1 --config {}",
-        file.display()
-    );
-    let spawn = |id: usize| spawned(&mut member(&folder.join(id.to_string()), 8670, id, &flags));
+    let site = Site::new("file-of-three");
+    let file = format!("--config {}", file_in(&site).display());
+    let spawn = |id: usize| spawned(&mut node(&site, 8670, id, &file));
     // A voter dies in its first start, before there is a cluster.
     let mut early = spawn(1);
     logged(&mut early.process, "event=starting");
@@ -57,43 +55,91 @@ fn a_new_cluster_takes_the_keys_and_a_restart_undoes_no_later_change() {
     let all = [1, 2, 3].map(spawn).map(ready);
     all.iter().for_each(assert_in_force);
 
-    client(&all[0], &["cluster", "config", "reset", LIMIT]);
+    let changed = format!("{LIMIT}=3");
+    client(&all[0], &["cluster", "config", "set", &changed]);
     for broker in &all {
-        until(|| configs(broker), |it| !it.contains(&format!("{LIMIT}=8")));
+        until(|| configs(broker), |it| it.contains(&changed));
     }
     drop(all);
     let mut all = [1, 2, 3].map(spawn).map(ready);
     for broker in &mut all {
-        assert!(!configs(broker).contains(&format!("{LIMIT}=8")));
-        assert_eq!(
-            advised(broker, 5),
-            format!("seedlog cluster config set {LIMIT}=8")
-        );
+        assert!(configs(broker).contains(&changed));
+        let start = format!("configured with {LIMIT}=8, but the cluster's value 3 applies");
+        let advice = logged(&mut broker.process, &start);
+        assert!(advice.contains(&format!("`seedlog cluster config set {LIMIT}=8`")));
     }
-    drop(all);
-    fs::remove_dir_all(&folder).expect("removed");
+    client(&all[0], &["cluster", "config", "reset", LIMIT]);
+    assert_in_force(&all[0]);
 }
 
 #[test]
-fn a_single_broker_takes_the_keys_only_when_it_is_new() {
-    let folder = scratch_dir("file-of-one");
-    let file = file_in(&folder);
-    let with_file = |data: &str| {
-        let mut command = dev(&folder.join(data));
-        started(command.arg("--config").arg(&file).stderr(Stdio::piped()))
-    };
-    let new = with_file("new");
-    assert_in_force(&new);
-    client(&new, &["cluster", "config", "set", &format!("{LIMIT}=3")]);
-    drop(new);
-    advised(&mut with_file("new"), 3);
+fn a_single_broker_that_has_run_takes_the_keys() {
+    let site = Site::new("file-of-one");
+    let mut command = dev(&site.0.join("data"));
+    client(&started(&mut command), &words("topic create t"));
+    assert_in_force(&started(command.arg("--config").arg(file_in(&site))));
+}
 
-    drop(start(&folder.join("old")));
-    let mut old = with_file("old");
-    assert!(!configs(&old).contains("log.roll.ms=7200000"));
-    let command = advised(&mut old, 5);
-    client(&old, &words(&command)[1..]);
-    assert!(configs(&old).contains(&format!("{LIMIT}=8")));
-    drop(old);
-    fs::remove_dir_all(&folder).expect("removed");
+#[test]
+fn a_rolling_restart_changes_the_retention_but_a_first_shorter_one_stops_the_start() {
+    let site = Site::new("retention-of-three");
+    let with_hours = |id, hours: &str| {
+        node(
+            &site,
+            8680,
+            id,
+            &format!("--config log.retention.hours={hours}"),
+        )
+    };
+    let without = |id| spawned(&mut node(&site, 8680, id, ""));
+    let mut all = [1, 2, 3].map(without).map(ready);
+    client(&all[0], &words("topic create t"));
+
+    assert_eq!(stop(&mut all[0], "-TERM"), Some(0));
+    let refusal = failed(&output_of(&mut with_hours(1, "1")));
+    let remedy = "`seedlog cluster config set log.retention.ms=3600000`";
+    assert!(refusal.contains(remedy), "{refusal}");
+    assert_eq!(retention_hours(&all[1]), "168");
+
+    all[0] = started(&mut with_hours(1, "720"));
+    assert_eq!(retention_hours(&all[0]), "720");
+    for (id, hours, in_force) in [
+        (2, "720", "720"),
+        (1, "24", "24"),
+        // This node crashes before it has the new file.
+        (2, "720", "24"),
+        (3, "24", "24"),
+    ] {
+        assert_eq!(stop(&mut all[id - 1], "-TERM"), Some(0));
+        all[id - 1] = started(&mut with_hours(id, hours));
+        assert_eq!(retention_hours(&all[id - 1]), in_force, "{id} {hours}");
+    }
+}
+
+#[test]
+fn a_variable_of_kafka_sets_the_retention_unless_it_is_new_and_shorter() {
+    let site = Site::new("retention-variable");
+    site.write("server.properties", "log.retention.ms=7200000\n");
+    let command = |data: &str| {
+        let mut command = dev(&site.0.join(data));
+        command
+            .arg("--config")
+            .arg(site.0.join("server.properties"));
+        command.stderr(Stdio::piped());
+        command
+    };
+    assert_eq!(
+        retention_hours(&started(command("new").env(HOURS, "1"))),
+        "1"
+    );
+
+    let mut old = dev(&site.0.join("old"));
+    client_with(&started(&mut old), &words("produce t"), b"kept\n");
+    let refusal = failed(&output_of(command("old").env(HOURS, "1")));
+    assert!(refusal.contains("remove the setting"), "{refusal}");
+    assert_eq!(retention_hours(&started(&mut old)), "168");
+    assert_eq!(
+        retention_hours(&started(command("old").env(HOURS, "-1"))),
+        "-1"
+    );
 }

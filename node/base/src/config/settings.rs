@@ -194,11 +194,15 @@ impl BrokerSettings {
         Ok(())
     }
 
-    /// Adds the configs for all brokers that a new cluster starts with.
-    pub fn with_initial_configs(mut self, configs: Vec<(String, String)>) -> BrokerSettings {
+    /// Adds the further configs for all brokers, and the names of the settings that come from `KAFKA_*` variables.
+    pub fn with_kafka_keys(
+        mut self,
+        configs: Vec<(String, String)>,
+        of_variables: Vec<String>,
+    ) -> BrokerSettings {
         // The core's settings are `Copy`, and a process reads its config once.
         let defaults = &mut self.settings.topic_defaults;
-        *defaults = defaults.with_initial_configs(configs.leak());
+        *defaults = defaults.with_kafka_keys(configs.leak(), of_variables.leak());
         self
     }
 

@@ -7,7 +7,8 @@ use clap::Command;
 use seedlog_base::config::encoding::{decode, line_after};
 
 use super::error::ArgumentError;
-use super::source::Source;
+use super::kafka_variables::KafkaVariables;
+use super::source::{Entry, Key, Source};
 use super::{kafka_file, toml_file};
 
 const BYTES_MAX: usize = 1 << 20;
@@ -39,13 +40,17 @@ pub fn utf8_or_latin1(bytes: &[u8]) -> String {
     )
 }
 
-/// Reads a file whose keys may be the flags of these commands.
-pub(super) fn read(path: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError> {
+/// Reads a file whose keys may be the flags of these commands. Kafka's variables override its keys.
+pub(super) fn read(
+    path: &str,
+    commands: [&Command; 2],
+    variables: &KafkaVariables,
+) -> Result<Source, ArgumentError> {
     let bytes = read_bytes(path)?;
     let text = utf8_or_latin1(&bytes);
     let is_kafka_config = kafka_file::is_kafka_config(&text);
     if path.ends_with(".properties") || (is_kafka_config && !path.ends_with(".toml")) {
-        return kafka_file::read(path, &text);
+        return kafka_file::read(path, &text, variables);
     }
     if let Err(error) = std::str::from_utf8(&bytes) {
         let line = line_after(&bytes[..error.valid_up_to()]);
@@ -54,11 +59,25 @@ pub(super) fn read(path: &str, commands: [&Command; 2]) -> Result<Source, Argume
             line,
         });
     }
-    toml_file::read(path, &text, commands).map_err(|error| {
-        if is_kafka_config {
-            ArgumentError::LooksLikeKafka(Box::new(error))
-        } else {
-            error
-        }
-    })
+    let mut of_file = toml_file::read(path, &text, commands)
+        .map_err(|error| {
+            if is_kafka_config {
+                ArgumentError::LooksLikeKafka(Box::new(error))
+            } else {
+                error
+            }
+        })?
+        .entries;
+    variables.check_offsets_retention(of_file.iter().filter_map(setting))?;
+    of_file.retain(|it| !setting(it).is_some_and(|it| variables.overrides(it.0)));
+    let mut source = kafka_file::read("", "", variables)?;
+    source.entries.splice(0..0, of_file);
+    Ok(source)
+}
+
+fn setting(entry: &Entry) -> Option<(&str, &str)> {
+    match &entry.key {
+        Key::Setting(name) => Some((name, &entry.value)),
+        Key::Flag(_) => None,
+    }
 }

@@ -1,6 +1,4 @@
 //! Takes the keys of `server.properties` that Seedlog has as configs of the whole cluster.
-//!
-//! The first controller of a new cluster stores them. In any other cluster, the broker warns of each that differs.
 
 use seedlog_base::config::units::plain;
 use seedlog_core::image::balancing::{AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_RATE};
@@ -27,7 +25,7 @@ const SYNONYMS: [(&str, &str, i64); 3] = [
 
 /// Whether `seedlog cluster config set` takes this name. The configs of the authorizer do not count: a warning in place
 /// of their effect would leave a cluster open.
-fn is_for_all_brokers(name: &str) -> bool {
+pub fn is_for_all_brokers(name: &str) -> bool {
     broker_name_of(name) == Some(name)
         || is_cluster_config(name)
         || [AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_RATE].contains(&name)
@@ -73,6 +71,10 @@ fn add(
     let origin = format!("{}: {}", file.origin(property), property.key);
     let config = [(name.clone(), value.clone())];
     if let Err(why) = check_cluster_configs(&config) {
+        // The default might delete what the operator means to keep.
+        if name.starts_with("log.cleaner.") || name.contains(".retention.") {
+            return Err(file.fault(property, &why));
+        }
         let command = format!("`seedlog cluster config set {name}=VALUE`");
         let warning = format!("{origin} is ignored: {why}; set a valid value with {command}");
         file.source.warnings.push(warning);

@@ -1,4 +1,4 @@
-//! Translates Kafka's `server.properties` into flags, settings and the configs of a new cluster.
+//! Translates Kafka's `server.properties` into flags, settings and configs of the cluster.
 //!
 //! Keys that Seedlog does not have produce a warning. A key that would expose or delete data if it were ignored fails
 //! the start.
@@ -7,10 +7,11 @@ use seedlog_base::config::suggest::closest;
 
 use super::error::ArgumentError;
 use super::kafka_cluster_configs;
-use super::kafka_keys::File;
+use super::kafka_keys::{File, meant_key};
 use super::kafka_listeners::{Listeners, endpoints, is_loopback, items};
 use super::kafka_security::{self, Protocol, secure_peers};
 use super::kafka_unsafe::danger;
+use super::kafka_variables::KafkaVariables;
 use super::properties::{self, Property};
 use super::source::{Key, Source, settings};
 
@@ -32,14 +33,21 @@ pub fn is_kafka_config(text: &str) -> bool {
         .is_ok_and(|all| all.iter().any(|it| KAFKA_ONLY_KEYS.contains(&&it.key[..])))
 }
 
-/// Reads the file at `path`, which has this text.
-pub fn read(path: &str, text: &str) -> Result<Source, ArgumentError> {
-    let rest = properties::parse(text).map_err(|source| ArgumentError::Properties {
+/// Reads the file at `path`, which has this text, together with the variables.
+pub fn read(path: &str, text: &str, variables: &KafkaVariables) -> Result<Source, ArgumentError> {
+    let mut rest = properties::parse(text).map_err(|source| ArgumentError::Properties {
         path: path.into(),
         source,
     })?;
-    let source = Source::default();
-    let mut file = File { path, rest, source };
+    variables.check_offsets_retention(rest.iter().map(|it| (&it.key[..], &it.value[..])))?;
+    rest.retain(|it| !variables.overrides(&it.key));
+    rest.extend(variables.properties.iter().cloned());
+    let mut file = File {
+        path,
+        rest,
+        variables: &variables.names,
+        source: Source::default(),
+    };
     let (count, is_clients) = (file.rest.len(), file.has("bootstrap.servers"));
     let node = file.take_identity()?;
     file.take_network(node.as_deref())?;
@@ -53,7 +61,7 @@ pub fn read(path: &str, text: &str) -> Result<Source, ArgumentError> {
         }
     }
     kafka_cluster_configs::take(&mut file)?;
-    file.list_the_rest()?;
+    file.list_the_rest(&variables.ignored)?;
     Ok(file.source)
 }
 
@@ -208,26 +216,34 @@ impl File<'_> {
     }
 
     /// Refuses the keys that are unsafe to ignore, and lists the others. Values may be secrets, and are never shown.
-    fn list_the_rest(&mut self) -> Result<(), ArgumentError> {
-        let refused = (self.rest.iter()).filter_map(|it| Some(self.fault(it, danger(it)?)));
+    fn list_the_rest(&mut self, other_variables: &[String]) -> Result<(), ArgumentError> {
+        let refused = self.rest.iter().filter_map(|it| {
+            let meant =
+                meant_key(&it.key).map(|it| format!("there is no such key; did you mean {it}?"));
+            Some(self.fault(it, danger(it).or(meant.as_deref())?))
+        });
         let refused = Vec::from_iter(refused);
         if !refused.is_empty() {
             return Err(ArgumentError::UnsafeKeys(refused));
         }
-        let known = settings();
-        let names = self.rest.iter().map(|it| {
-            match closest(&it.key, known.iter().chain(&KAFKA_ONLY_KEYS)) {
-                Some(close) if *close != it.key => {
-                    format!("{} (did you mean {close}?)", it.key)
+        let (mut keys, mut variables) = (Vec::new(), other_variables.to_vec());
+        for Property { key, .. } in &self.rest {
+            match (self.variables.get(key), closest(key, KAFKA_ONLY_KEYS)) {
+                (Some(name), _) => variables.push(name.clone()),
+                (_, Some(close)) if close != key => {
+                    keys.push(format!("{key} (did you mean {close}?)"))
                 }
-                _ => it.key.clone(),
+                _ => keys.push(key.clone()),
             }
-        });
-        let (path, names) = (self.path, Vec::from_iter(names).join(", "));
-        let warning = format!("{path}: Seedlog does not read these keys; ignored: {names}");
-        self.source
-            .warnings
-            .extend((!names.is_empty()).then_some(warning));
+        }
+        let of_file = format!("{}: Seedlog does not read these keys", self.path);
+        for (what, names) in [
+            (&of_file[..], keys),
+            ("Seedlog does not read these variables", variables),
+        ] {
+            let warning = format!("{what}; ignored: {}", names.join(", "));
+            (self.source.warnings).extend((!names.is_empty()).then_some(warning));
+        }
         Ok(())
     }
 }
@@ -235,6 +251,10 @@ impl File<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(path: &str, text: &str) -> Result<Source, ArgumentError> {
+        super::read(path, text, &KafkaVariables::default())
+    }
 
     fn flags(text: &str) -> String {
         let source = read("f", text).expect(text);
@@ -436,6 +456,10 @@ mod tests {
             "listeners=SECURE://:1",
             "advertised.listeners=SSL://a:1",
             "listeners=CONTROLLER://:1\nlistener.security.protocol.map=controller:tls",
+            "log.retention.hour=720",
+            "log.retention.days=30",
+            "retention.ms=-1",
+            "log.cleaner.delete.retention.ms=-5",
             "log.dirs=/a,/b",
             "log.dirs=",
             "broker.id=2",

@@ -3,24 +3,17 @@
 use seedlog_core::image::broker_name_of;
 use seedlog_core::metadata::check_cluster_configs;
 
-use super::kafka_file::read;
+use super::error::ArgumentError;
+use super::kafka_file;
+use super::kafka_keys::listed;
 use super::source::{Key, Source, settings};
 
 /// These listeners use every key for TLS and for tokens.
 const BASE: &str = "listeners=SASL_SSL://a:1,SSL://a:2,CONTROLLER://a:3\nssl.client.auth=required\n\
                     sasl.enabled.mechanisms=OAUTHBEARER\n";
 
-/// Each key with its section and a value.
-fn keys() -> Vec<[&'static str; 3]> {
-    let sections = include_str!("kafka_keys.txt").split("\n[").skip(1);
-    let each = sections.flat_map(|section| {
-        let (fate, lines) = section.split_once("]\n").expect("a heading");
-        lines.lines().map(move |line| {
-            let (key, value) = line.split_once('=').unwrap_or((line, "2000"));
-            [fate, key, value]
-        })
-    });
-    each.collect()
+fn read(path: &str, text: &str) -> Result<Source, ArgumentError> {
+    kafka_file::read(path, text, &Default::default())
 }
 
 /// What a source does to the flags of a broker.
@@ -51,17 +44,15 @@ fn fate(key: &str, value: &str) -> &'static str {
 
 #[test]
 fn each_key_of_kafka_is_applied_refused_or_ignored_on_purpose() {
-    let fates = keys()
-        .into_iter()
-        .map(|[wanted, key, value]| (key, wanted, fate(key, value)));
+    let fates = listed().map(|[wanted, key, value]| (key, wanted, fate(key, value)));
     assert_eq!(Vec::from_iter(fates.filter(|it| it.1 != it.2)), []);
-    assert_eq!(keys().len(), 360);
+    assert_eq!(listed().count(), 360);
 }
 
 /// Fails when Seedlog gains a config of Kafka, until the file sets it too.
 #[test]
 fn no_ignored_key_is_one_that_seedlog_has() {
-    for [_, key, value] in keys().into_iter().filter(|it| it[0] == "ignored") {
+    for [_, key, value] in listed().filter(|it| it[0] == "ignored") {
         let is_unknown = check_cluster_configs(&[(key.into(), value.into())])
             .is_err_and(|why| why.ends_with("cannot be changed while the broker runs"));
         assert!(

@@ -1,4 +1,5 @@
-//! Merges the command line, the `SEEDLOG_*` variables and the `--config` file, in that order of precedence.
+//! Merges the command line, the `SEEDLOG_*` and the `KAFKA_*` variables, and the `--config` file, in that order of
+//! precedence.
 //!
 //! Variables and file keys are turned into flags before clap parses them, so each value has one parser and one help
 //! text.
@@ -14,6 +15,7 @@ mod kafka_keys_tests;
 mod kafka_listeners;
 mod kafka_security;
 mod kafka_unsafe;
+mod kafka_variables;
 mod paths;
 pub mod profiles;
 pub mod properties;
@@ -34,8 +36,9 @@ use seedlog_core::secret::Secret;
 
 use error::{ArgumentError, PathError};
 pub use kafka_security::TLS_PASSWORDS;
+use kafka_variables::KafkaVariables;
 use profiles::Profiles;
-use source::{CONFIG, Entry, Key, ListenerRule, Source, flag, flags};
+use source::{CONFIG, Entry, Key, ListenerRule, RETENTION, Source, flag, flags};
 use variables::Environment;
 pub use variables::{environment, overriding_default_profile};
 
@@ -48,13 +51,6 @@ const ANYWHERE: [&str; 7] = [
     "--bootstrap-server",
     "-o",
     "--format",
-];
-
-/// Retention time in three units. Any one of them overrides all three from a source of lower precedence.
-const RETENTION: [&str; 3] = [
-    "log.retention.ms",
-    "log.retention.minutes",
-    "log.retention.hours",
 ];
 
 /// A complete command line.
@@ -70,7 +66,7 @@ pub struct Arguments {
     pub warnings: Vec<String>,
     /// The passwords of stores and keys that the config file holds.
     pub tls_passwords: Vec<Secret>,
-    /// The configs for all brokers that the config file gives a new cluster.
+    /// The configs for all brokers that only Kafka's file and variables can give.
     pub cluster_configs: Vec<(String, String)>,
 }
 
@@ -138,6 +134,15 @@ impl Arguments {
         self.origins.get(&Key::Flag(long.into()))
     }
 
+    /// The settings whose values come from `KAFKA_*` variables.
+    pub fn of_kafka_variables(&self) -> Vec<String> {
+        let names = self.origins.iter().filter_map(|(key, origin)| match key {
+            Key::Setting(name) if origin.starts_with(kafka_variables::PREFIX) => Some(name.clone()),
+            _ => None,
+        });
+        names.collect()
+    }
+
     fn fail(&self, mut error: clap::Error) -> ! {
         let texts = error.context().filter_map(|(kind, value)| match value {
             ContextValue::String(text) => Some((kind, ContextValue::String(escape::line(text)))),
@@ -149,7 +154,7 @@ impl Arguments {
         let named = error.get(ContextKind::InvalidArg).map(ToString::to_string);
         let long = (named.as_deref()).and_then(|it| it.strip_prefix("--")?.split(' ').next());
         let origin = long.and_then(|it| self.origins.get(&Key::Flag(it.into())));
-        // A misspelt variable may be why a flag is missing.
+        // An ignored variable or key may be why a flag is missing.
         let mut tips = self.warnings.clone();
         tips.extend(origin.map(|it| format!("the value comes from {it}")));
         if !tips.is_empty() {
@@ -215,10 +220,12 @@ impl Arguments {
         }
         let typed = self.origins.clone();
         self.add(command, variables::for_broker(environment, commands)?)?;
-        if let Some(path) = path.as_deref().or(variables::config_file(environment)?) {
-            let path = self.expanded(path, environment)?;
-            self.add(command, file::read(&path, commands)?)?;
-        }
+        let of_kafka = KafkaVariables::read(environment, command.get_name() == "dev")?;
+        let source = match path.as_deref().or(variables::config_file(environment)?) {
+            Some(path) => file::read(&self.expanded(path, environment)?, commands, &of_kafka)?,
+            None => kafka_file::read("", "", &of_kafka)?,
+        };
+        self.add(command, source)?;
         self.origins.retain(|key, _| !typed.contains_key(key));
         self.expand_paths(command, environment)
     }

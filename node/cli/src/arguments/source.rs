@@ -9,6 +9,13 @@ use super::error::ArgumentError;
 /// The flag that takes a file, or a setting as `name=value`.
 pub const CONFIG: &str = "config";
 
+/// Retention time in three units. Any one of them overrides all three from a source of lower precedence.
+pub const RETENTION: [&str; 3] = [
+    "log.retention.ms",
+    "log.retention.minutes",
+    "log.retention.hours",
+];
+
 /// What an entry sets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {
@@ -42,7 +49,7 @@ pub enum ListenerRule {
 pub struct Source {
     /// Of two entries with the same key, the later one counts.
     pub entries: Vec<Entry>,
-    /// The configs for all brokers that a new cluster starts with, by name and value.
+    /// Further configs for all brokers, by name and value.
     pub cluster_configs: Vec<(String, String)>,
     /// Warnings about ignored keys and variables.
     pub warnings: Vec<String>,

@@ -9,6 +9,8 @@ use clap::Command;
 use seedlog_base::config::suggest::closest;
 
 use super::error::ArgumentError;
+use super::kafka_cluster_configs::is_for_all_brokers;
+use super::kafka_keys::meant_key;
 use super::source::{CONFIG, Key, Source, flags, settings};
 
 const PREFIX: &str = "SEEDLOG_";
@@ -35,7 +37,7 @@ fn variable(name: &str) -> String {
     format!("{PREFIX}{}", name.to_uppercase().replace(['-', '.'], "_"))
 }
 
-fn text<'a>(name: &str, value: &'a OsString) -> Result<&'a str, ArgumentError> {
+pub fn text<'a>(name: &str, value: &'a OsString) -> Result<&'a str, ArgumentError> {
     // A file of variables that was saved on Windows leaves a CR at each end.
     let text = value.to_str().map(str::trim);
     text.ok_or_else(|| ArgumentError::invalid(name, "the value is not UTF-8"))
@@ -83,7 +85,25 @@ pub fn for_store(environment: &Environment, command: &Command) -> Result<Source,
     Ok(source)
 }
 
-/// Reads the variables for these commands' flags and for the settings, and warns about unknown ones.
+/// Says what to do about a variable that matches nothing, if it is probably meant for the broker.
+fn remedy<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Option<String> {
+    let key = name[PREFIX.len()..].to_lowercase().replace('_', ".");
+    if is_for_all_brokers(&key) || key == "log.roll.hours" {
+        let name = name.replacen(PREFIX, "KAFKA_", 1);
+        return Some(format!(
+            "Seedlog takes this config of the cluster only as {name}"
+        ));
+    }
+    // The common prefix would make short names look alike.
+    let close = closest(&key, known.map(|it| &it[PREFIX.len()..]));
+    let meant = close.or(meant_key(&key).filter(|it| settings().contains(it)))?;
+    Some(format!(
+        "this variable matches no flag or setting; did you mean {}?",
+        variable(meant)
+    ))
+}
+
+/// Reads the variables for these commands' flags and for the settings. Refuses a misspelt one, and warns about others.
 pub fn for_broker(
     environment: &Environment,
     commands: [&Command; 2],
@@ -91,37 +111,28 @@ pub fn for_broker(
     let longs = commands.into_iter().flat_map(flags).map(|it| it.0);
     let mut known = BTreeMap::from_iter(longs.map(|it| (variable(it), Key::Flag(it.into()))));
     known.extend((settings().into_iter()).map(|it| (variable(it), Key::Setting(it.into()))));
-    let (mut source, mut unknown, mut of_kafka) = (Source::default(), Vec::new(), Vec::new());
+    let (mut source, mut unknown) = (Source::default(), Vec::new());
+    let config = variable(CONFIG);
     for (name, value) in environment {
-        if let Some(rest) = name.strip_prefix("KAFKA_") {
-            let own = variable(rest.strip_prefix("CFG_").unwrap_or(rest));
-            of_kafka.push(if known.contains_key(&own) {
-                format!("{name} (set {own})")
-            } else {
-                name.clone()
-            });
-        }
         let is_of_client = name == PROFILE || OF_CLIENT.iter().any(|(it, _)| it == name);
-        if !name.starts_with(PREFIX) || is_of_client || *name == variable(CONFIG) {
+        if !name.starts_with(PREFIX) || is_of_client || *name == config {
             continue;
         }
         // Kubernetes sets NAME_PORT=tcp://... for each service, which may be called seedlog or seedlog-metrics.
-        let is_link = name.ends_with("_PORT") && value.as_encoded_bytes().starts_with(b"tcp://");
-        match (known.get(name), closest(name, known.keys())) {
-            _ if is_link => unknown.push(format!("{name} (a link to a Kubernetes service)")),
-            (Some(key), _) => source.push(key.clone(), text(name, value)?, name),
-            (None, Some(close)) => unknown.push(format!("{name} (did you mean {close}?)")),
-            (None, None) => unknown.push(name.clone()),
+        if name.ends_with("_PORT") && value.as_encoded_bytes().starts_with(b"tcp://") {
+            unknown.push(format!("{name} (a link to a Kubernetes service)"));
+        } else if let Some(key) = known.get(name) {
+            source.push(key.clone(), text(name, value)?, name);
+        } else if let Some(remedy) = remedy(name, known.keys().chain([&config])) {
+            return Err(ArgumentError::invalid(name, remedy));
+        } else {
+            unknown.push(name.clone());
         }
     }
-    for (names, what) in [
-        (unknown, "these variables match no flag or setting"),
-        (of_kafka, "Seedlog reads no KAFKA_* variables"),
-    ] {
-        let warning = format!("{what}; ignored: {}", names.join(", "));
-        source
-            .warnings
-            .extend((!names.is_empty()).then_some(warning));
-    }
+    let names = unknown.join(", ");
+    let warning = format!("these variables match no flag or setting; ignored: {names}");
+    source
+        .warnings
+        .extend((!names.is_empty()).then_some(warning));
     Ok(source)
 }

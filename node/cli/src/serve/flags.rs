@@ -24,7 +24,8 @@ use crate::error::CommandError;
 pub fn broker_help() -> String {
     format!(
         "Each flag and setting has an environment variable: SEEDLOG_DATA for --data, SEEDLOG_NUM_PARTITIONS for \
-         num.partitions.\nA flag overrides a variable, and a variable overrides the file.\n\n{}",
+         num.partitions.\nA flag overrides a variable, and a variable overrides the file. KAFKA_* variables count as \
+         keys of server.properties.\n\n{}",
         BrokerSettings::help()
     )
 }
@@ -43,7 +44,7 @@ pub struct BrokerFlags {
     /// The most topics, partitions, groups and committed offsets that have metrics of their own, each.
     #[arg(long, default_value_t = 10_000)]
     metrics_max_items: usize,
-    /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
+    /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092&mtls'; may be repeated.
     /// Further options, after &: max=N, tls, mtls, sasl=SCRAM-SHA-256+SCRAM-SHA-512+PLAIN+OAUTHBEARER, insecure,
     /// cert=FILE, key=FILE, client-ca=FILE. With the name http or https, or the option http, it serves the HTTP API, and
     /// takes console, admin, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME. With the option registry, it serves
@@ -103,7 +104,10 @@ impl BrokerFlags {
         let settings = BrokerSettings::parse(&self.configs)
             .and_then(fits)
             .unwrap_or_else(|error| arguments.refuse_setting(&error))
-            .with_initial_configs(arguments.cluster_configs.clone());
+            .with_kafka_keys(
+                arguments.cluster_configs.clone(),
+                arguments.of_kafka_variables(),
+            );
         self.security.open_audit_log()?;
         Ok(Options {
             tokens: self.security.tokens(&self.listeners)?,

@@ -100,7 +100,7 @@ def find_binary() -> str:
 def running(arguments: Sequence[str], variables: dict[str, str]) -> Iterator[tuple[subprocess.Popen[str], str]]:
     """Yields the process and its first line. Afterwards the process gets SIGTERM."""
     # The variables of a developer's own broker must not apply.
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("SEEDLOG_")}
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("SEEDLOG_", "KAFKA_"))}
     argv, pipe = [find_binary(), *arguments], subprocess.PIPE
     with subprocess.Popen(argv, stdin=pipe, stdout=pipe, text=True, env={**inherited, **variables}) as process:
         try:
