@@ -1,4 +1,5 @@
-# One broker: `docker build -t seedlog .`, then `docker run -p 9092:9092 seedlog`. compose.yaml runs three.
+# One broker: `docker build -t seedlog .`, then `docker run -p 127.0.0.1:9092:9092 seedlog`. compose.yaml runs three.
+# The default command has no login, so publish its port only on loopback.
 FROM rust:1.100-slim-trixie AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends python3
 WORKDIR /src

@@ -5,6 +5,7 @@
 # `docker compose --profile monitoring up -d --wait` adds:
 #   Grafana:                      http://127.0.0.1:3000
 #   Prometheus and its alerts:    http://127.0.0.1:9090/alerts
+# Nothing here has a login, so every port is published only on loopback.
 name: seedlog
 
 x-broker: &broker
@@ -19,7 +20,7 @@ x-broker: &broker
   entrypoint: >-
     seedlog start --data /data --format-if-empty --shards 2 --cluster-id compose --cluster-key-file /keys/cluster.key
     --voters 1@broker-1:9093,2@broker-2:9093,3@broker-3:9093
-    --peer-listen 0.0.0.0:9093 --metrics-host 0.0.0.0 --metrics-port 9094
+    --peer-listen 0.0.0.0:9093 --peer-tls required --metrics-host 0.0.0.0 --metrics-port 9094
 
 services:
   key:

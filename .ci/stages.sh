@@ -109,7 +109,7 @@ stage cluster all_but_pages "three brokers that fail in turn, and network cuts, 
   'test_build; broker; held 19 "stories and kinds of faults" 900 .ci/cluster/run'
 stage upgrade all_but_pages "rolling upgrades from older releases, and back" 'test_build; broker; held 3 stories 2400 .ci/cluster/rolling'
 stage compose everything "compose.yaml, the image's command, the Kubernetes manifests and the systemd unit, in namespaces" \
-  'broker; held 24 steps 600 .ci/compose/run'
+  'broker; held 26 steps 600 .ci/compose/run'
 stage docs everything "the commands of README.md and docs" 'test_build; broker; held 40 blocks 600 .ci/docs/run'
 stage monitoring everything "incidents in cluster health, in Prometheus and in the log" 'broker; held 13 steps 600 .ci/monitoring/run'
 stage librdkafka all_but_pages "its own tests" 'broker; lines "\| passed$" 110 cases 1200 .ci/librdkafka/run'

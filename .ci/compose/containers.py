@@ -78,12 +78,26 @@ def inside(
         )
 
 
-def output_of(name: str, command: str, text: str = "") -> str:
+def output_of(name: str, command: str, text: str = "", env: Mapping[str, str] | None = None) -> str:
     """Runs a command that must succeed in a container, with `text` as its input."""
-    running = inside(name, command.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    running = inside(name, command.split(), env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     printed: str = running.communicate(text, timeout=120)[0]
     assert running.returncode == 0, (command, printed)
     return printed
+
+
+def make_keys(place: str, names: Sequence[str]) -> None:
+    """Writes the secrets of a new cluster to `seedlog-keys`, as docs/deployment.md does."""
+    subprocess.run([os.path.abspath("docs/deploy/make-keys"), place, *names], check=True, cwd=ROOT, capture_output=True)
+
+
+def assert_needs_login(address: str) -> None:
+    """Asserts that a client outside the containers gets nothing without TLS, and nothing with TLS alone."""
+    only_tls = Path(ROOT, "tls.properties")
+    only_tls.write_text(f"security.protocol=SSL\nssl.truststore.location={ROOT}/seedlog-keys/broker.pem\n")
+    for flags, cause in (["--plaintext"], "expects TLS"), (["--command-config", str(only_tls)], "login"):
+        done = process.attempt([BINARY, "topic", "ls", "-b", address, *flags])
+        assert done.returncode != 0 and cause in done.stderr, done
 
 
 def log_of(name: str) -> str:

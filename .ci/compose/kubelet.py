@@ -50,7 +50,7 @@ class Pod:
             sh(f"mkdir {path}/lost+found")
         else:
             (secret,) = (it["secret"] for it in POD["volumes"] if it["name"] == name)
-            sh(f"install -g {group} -m {secret['defaultMode']:o} secrets/{secret['secretName']}/* {path}")
+            sh(f"install -g {group} -m {secret['defaultMode']:o} {secret['secretName']}/* {path}")
         return path
 
     def start(self) -> None:
@@ -60,12 +60,20 @@ class Pod:
         self.start_container()
         wait_until(f"the startup probe of {self.name}", lambda: self.passes("startupProbe"))
 
-    def start_container(self) -> None:
+    def variables(self) -> dict[str, str]:
         fields = {"metadata.name": self.name, "metadata.namespace": NAMESPACE}
         env: dict[str, str] = {}
         for it in CONTAINER["env"]:
             source = it.get("valueFrom")
             env[it["name"]] = fields[source["fieldRef"]["fieldPath"]] if source else expanded(it["value"], env)
+        return env
+
+    def output_of(self, command: str) -> str:
+        """Runs a command as `kubectl exec` does."""
+        return containers.output_of(self.name, command, env=self.variables())
+
+    def start_container(self) -> None:
+        env = self.variables()
         command = json.loads(IMAGE["ENTRYPOINT"]) + [expanded(it, env) for it in CONTAINER["args"]]
         user = "{runAsUser}:{runAsGroup}".format(**POD["securityContext"])
         self.process = containers.inside(self.name, command, user, env)

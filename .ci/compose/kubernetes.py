@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 import containers
-from containers import ROOT, log_of, output_of, sh
+from containers import ROOT, log_of
 from harness.clients import Writer
 from harness.process import attempt, held, repeating, wait_until
 from kubelet import DOMAIN, MANIFEST, OBJECTS, PORTS, SERVICE, SET, Pod, add_pod, update_dns, wait_ready
@@ -29,7 +29,10 @@ def validate() -> None:
     assert is_valid(text)
     labels = SET["spec"]["template"]["metadata"]["labels"]
     selectors = [it["spec"]["selector"]["matchLabels"] for it in (SET, OBJECTS["PodDisruptionBudget"])]
+    selectors.append(OBJECTS["NetworkPolicy"]["spec"]["podSelector"]["matchLabels"])
     assert all(it == labels for it in [SERVICE["spec"]["selector"], *selectors])
+    rules = OBJECTS["NetworkPolicy"]["spec"]["ingress"]
+    assert {port["port"]: "from" in it for it in rules for port in it["ports"]} == {it: it != "kafka" for it in PORTS}
     # A headless Service maps no ports.
     assert all(PORTS[it["targetPort"]] == it["port"] for it in SERVICE["spec"]["ports"])
     held(f"kubernetes-validate --strict, selectors and ports of {len(OBJECTS)} objects")
@@ -39,7 +42,12 @@ class Load(Writer):
     """Bootstraps from the Service, and writes numbers to all partitions."""
 
     def __init__(self) -> None:
-        super().__init__(f"{DOMAIN}:{PORTS['kafka']}", "t")
+        keys = Path(ROOT, "seedlog-keys")
+        super().__init__(
+            f"{DOMAIN}:{PORTS['kafka']}", "t", security_protocol="SASL_SSL", ssl_ca_location=str(keys / "broker.pem"),
+            sasl_mechanism="SCRAM-SHA-512", sasl_username="admin",
+            sasl_password=(keys / "admin.password").read_text().strip(),
+        )
 
     def step(self) -> None:
         self.send(value=str(self.sent), partition=self.sent % PARTITIONS)
@@ -57,7 +65,7 @@ class Load(Writer):
 
     def verify(self, pod: Pod) -> None:
         self.flush(60)
-        lines = output_of(pod.name, "seedlog consume t --until-end -o json").splitlines()
+        lines = pod.output_of("seedlog consume t --until-end -o json").splitlines()
         stored = sorted((it["partition"], it["offset"], it["value"]) for it in map(json.loads, lines))
         assert len(stored) == len(self.acknowledged) == self.sent
         # librdkafka knows no offset for a batch that failed with a retriable error and that a later success confirms.
@@ -68,13 +76,13 @@ class Load(Writer):
 
 def partitions_with(pod: Pod, field: str, asked: Pod) -> int:
     """How many partitions list the pod's node as one of their `replicas`, or in their `isr`."""
-    lists = re.findall(rf"{field}=([\d,]+)", output_of(asked.name, "seedlog topic describe t"))
+    lists = re.findall(rf"{field}=([\d,]+)", asked.output_of("seedlog topic describe t"))
     assert len(lists) == PARTITIONS
     return sum(str(pod.ordinal) in it.split(",") for it in lists)
 
 
 def bootstrap(pods: list[Pod]) -> None:
-    sh("mkdir -p secrets/seedlog-cluster-key; cd $_; head -c 32 /dev/urandom | base64 > cluster.key")
+    containers.make_keys("/keys", [DOMAIN, f"*.{DOMAIN}"])
     last = SET["spec"]["replicas"] - 1
     for ordinal in range(last):
         add_pod(pods, Pod(ordinal))
@@ -83,9 +91,14 @@ def bootstrap(pods: list[Pod]) -> None:
     held("pods that wait for the last voter are alive and unready")
     add_pod(pods, Pod(last))
     wait_ready(pods)
-    output_of(pods[0].name, f"seedlog topic create t --partitions {PARTITIONS} --replication-factor 3")
-    assert "sync latency  median" in output_of(pods[0].name, "seedlog doctor /data")
+    pods[0].output_of(f"seedlog topic create t --partitions {PARTITIONS} --replication-factor 3")
+    assert "sync latency  median" in pods[0].output_of("seedlog doctor /data")
     held("all become ready, and `doctor` runs in one")
+    containers.assert_needs_login(f"{DOMAIN}:{PORTS['kafka']}")
+    assert "enforce" in pods[0].output_of("seedlog acl mode")
+    metrics = containers.get(f"http://{pods[0].address}:{PORTS['metrics']}/metrics") or ""
+    assert "seedlog_build_info" in metrics and 'topic="' not in metrics
+    held("a client needs TLS and a login, and the metrics name no topic")
 
 
 def replace(pod: Pod, pods: list[Pod], load: Load, loses_claim: bool = False) -> None:
@@ -118,13 +131,13 @@ def scale(pods: list[Pod], load: Load) -> None:
     first, extra = pods[0], Pod(len(pods))
     add_pod(pods, extra)
     wait_ready(pods)
-    assert re.search(rf"(?m)^\D*{extra.ordinal}\b.*observer", output_of(first.name, "seedlog cluster members"))
-    output_of(first.name, "seedlog cluster rebalance")
+    assert re.search(rf"(?m)^\D*{extra.ordinal}\b.*observer", first.output_of("seedlog cluster members"))
+    first.output_of("seedlog cluster rebalance")
     wait_until("replicas on the new pod", lambda: partitions_with(extra, "isr", first) > 0)
     load.wait_for_writes()
     held("a further pod joins as an observer, and gets replicas from `rebalance`")
 
-    output_of(first.name, f"seedlog cluster decommission {extra.ordinal}")
+    first.output_of(f"seedlog cluster decommission {extra.ordinal}")
     extra.process.wait(60)
     wait_until("no replicas on it", lambda: partitions_with(extra, "replicas", first) == 0)
     # The kubelet restarts the container until the operator scales down.

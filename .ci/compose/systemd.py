@@ -21,6 +21,7 @@ PARSED = configparser.ConfigParser(interpolation=None)
 PARSED.read_string(UNIT)
 SERVICE = PARSED["Service"]
 COMMAND = shlex.split(SERVICE["ExecStart"])
+PLACE = str(Path(COMMAND[-1]).parent)
 
 
 def complaints(unit: str) -> str:
@@ -36,9 +37,9 @@ class Host:
         self.name, self.dns_name = f"host-{node}", VOTERS[node]
         containers.create(self.name, f"10.9.0.1{node}")
         sh(f"""cd {self.name}; install -d -o {IMAGE['USER'].split(':')[0]} var/lib/{SERVICE['StateDirectory']}
-            install -D ../cluster.key .{KEYS['cluster-key-file']}""")
+            install -D -g {IMAGE['USER'].split(':')[1]} -m 640 -t .{PLACE} ../seedlog-keys/*""")
         own = re.sub(r"(?m)^node-id = .*", f"node-id = {node}", CONFIG)
-        own = re.sub(r'(?m)^advertise = "[^:]*', f'advertise = "{self.dns_name}', own)
+        own = re.sub(r"advertise=[^:]*", f"advertise={self.dns_name}", own)
         Path(f"{ROOT}/{self.name}{COMMAND[-1]}").write_text(own)
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(f"{ROOT}/{self.name}/notify")
@@ -54,7 +55,8 @@ class Host:
             assert message.startswith("STATUS="), message
 
     def is_in_sync(self) -> bool:
-        return containers.get(f"http://{self.dns_name}:{KEYS['metrics-port']}/readyz/in-sync") is not None
+        url = f"http://127.0.0.1:{KEYS['metrics-port']}/readyz/in-sync"
+        return inside(self.name, ["curl", "--silent", "--fail", url]).wait() == 0
 
     def restart(self) -> None:
         self.process.send_signal(signal.SIGTERM)
@@ -69,7 +71,7 @@ def main() -> None:
     assert not (found := complaints(UNIT)), found
     held("systemd-analyze verify")
 
-    sh("head -c 32 /dev/urandom | base64 > cluster.key")
+    containers.make_keys(PLACE, list(VOTERS.values()))
     containers.publish({name: f"10.9.0.1{node}" for node, name in VOTERS.items()})
     hosts = [Host(node) for node in VOTERS]
     first = hosts[0]
@@ -83,11 +85,16 @@ def main() -> None:
         host.start()
     for host in hosts:
         host.expect("READY=1")
-    output_of(first.name, "seedlog produce t", "kept\n")
+    containers.assert_needs_login(f"{first.dns_name}:9092")
+    assert containers.get(f"http://{first.dns_name}:{KEYS['metrics-port']}/metrics") is None
+    login = f"-b {first.dns_name} --command-config {PLACE}/admin.properties"
+    assert "enforce" in output_of(first.name, f"seedlog acl mode {login}")
+    held("another host needs TLS and a login, and gets no metrics")
+    output_of(first.name, f"seedlog produce t {login}", "kept\n")
     for host in hosts:
         host.restart()
         wait_until(f"{host.name} in sync", host.is_in_sync)
-    assert output_of(first.name, "seedlog consume t --until-end") == "kept\n"
+    assert output_of(first.name, f"seedlog consume t --until-end {login}") == "kept\n"
     held("the unit's command on three hosts: waiting, ready, and a rolling restart")
 
 

@@ -16,7 +16,7 @@ from containers import BINARY, IMAGE, ROOT, inside, sh
 from containers import output_of as in_container
 
 SERVICES = yaml.safe_load(open("compose.yaml"))["services"]
-# Beside them: an application's container, and `docker run -p 9092:9092` of the image.
+# Beside them: an application's container, and `docker run -p 127.0.0.1:9092:9092` of the image.
 SERVICES["application"] = {"volumes": []}
 SERVICES["alone"] = {"volumes": ["anonymous:/data"], "ports": ["127.0.0.1:9092:9092"]}
 ADDRESS = {name: f"10.9.0.{at}" for at, name in enumerate(SERVICES, 2)}

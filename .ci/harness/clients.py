@@ -37,8 +37,8 @@ def impatient(address: str) -> dict[str, Any]:
 class Writer:
     """An idempotent producer that keeps what the brokers acknowledged."""
 
-    def __init__(self, address: str, topic: str) -> None:
-        self.producer = Producer(client(address, enable_idempotence=True))
+    def __init__(self, address: str, topic: str, **settings: object) -> None:
+        self.producer = Producer(client(address, enable_idempotence=True, **settings))
         self.topic = topic
         self.sent = 0
         self.acknowledged: list[Message] = []

@@ -1,4 +1,4 @@
-# Three brokers. docs/deployment.md says how to install, update and scale them.
+# Three brokers with TLS, a login and ACLs. docs/deployment.md says how to install, update and scale them.
 apiVersion: v1
 kind: Service
 metadata:
@@ -28,6 +28,31 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: seedlog
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: seedlog
+  labels:
+    app.kubernetes.io/name: seedlog
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: seedlog
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: kafka}]
+    - ports: [{port: peers}]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: seedlog
+    # The metrics have no login. Name the namespace of your Prometheus here. The kubelet's probes always pass.
+    - ports: [{port: metrics}]
+      from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -86,6 +111,11 @@ spec:
                 fieldRef: {fieldPath: metadata.namespace}
             - name: DOMAIN
               value: seedlog.$(NAMESPACE).svc
+            # For the commands of `kubectl exec`.
+            - name: SEEDLOG_BOOTSTRAP
+              value: $(POD).$(DOMAIN):9092
+            - name: SEEDLOG_COMMAND_CONFIG
+              value: /keys/admin.properties
           args:
             - start
             # The pod seedlog-2 is node 2.
@@ -96,9 +126,15 @@ spec:
             - --voters=0@seedlog-0.$(DOMAIN):9093,1@seedlog-1.$(DOMAIN):9093,2@seedlog-2.$(DOMAIN):9093
             - --peer-listen=0.0.0.0:9093
             - --peer-advertise=$(POD).$(DOMAIN):9093
-            - --listen=0.0.0.0:9092
-            - --advertise=$(POD).$(DOMAIN):9092
+            - --peer-tls=required
+            - --listener=secure://0.0.0.0:9092?advertise=$(POD).$(DOMAIN):9092&tls&sasl=SCRAM-SHA-512
+            - --tls-cert=/keys/broker.pem
+            - --tls-key=/keys/broker.key
+            - --bootstrap-user=admin
+            - --bootstrap-password-file=/keys/admin.password
             - "--metrics-host=0.0.0.0"
+            # Keeps the names of topics and groups off that port. Remove it if your network enforces the NetworkPolicy.
+            - --metrics-detail=broker
             - --metrics-port=9094
             - --data=/data
             # The kubelet starts no container before its volume is mounted, so an empty directory is a new volume.
@@ -139,11 +175,11 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: data, mountPath: /data}
-            - {name: key, mountPath: /keys, readOnly: true}
+            - {name: keys, mountPath: /keys, readOnly: true}
       volumes:
-        - name: key
+        - name: keys
           secret:
-            secretName: seedlog-cluster-key
+            secretName: seedlog-keys
             # 0440 in octal.
             defaultMode: 288
   volumeClaimTemplates:
