@@ -67,6 +67,13 @@ fn a_user_gets_what_the_acls_allow_and_advice_for_the_rest() {
         1,
         "--group GROUP",
     );
+    // A worker that may not read the delivery limit cannot tell which attempt is the last.
+    run(
+        broker,
+        &format!("acl add --allow al --consumer --topic t --group q {admin}"),
+    );
+    let failing = format!("consume t --queue q -n 1 --exec false {al}");
+    assert_fails(broker, &failing, 1, "may have given up job t/0 at offset 0");
     run(
         broker,
         &format!("acl add --allow al --cluster --operation describe {admin}"),
