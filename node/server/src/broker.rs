@@ -19,6 +19,7 @@ use seedlog_base::random;
 use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::{Halt, ShardEvent};
 use seedlog_core::ids::ShardId;
+use seedlog_core::image::AuthorizerMode;
 use seedlog_disk::completions::Completions;
 use seedlog_disk::data_dir::{DataDir, WatchedFiles};
 use seedlog_disk::deletion::Deleter;
@@ -249,6 +250,8 @@ struct Shards {
     /// Takes the connections of the HTTP listeners, if there are any.
     http: Option<UnboundedSender<Event>>,
     handshakes: Handshakes,
+    /// Why the broker stops instead of opening its listeners.
+    refusal: Option<ServerError>,
 }
 
 impl Shards {
@@ -319,6 +322,7 @@ impl Shards {
             handle,
             peers,
             http,
+            refusal: None,
             handshakes: handshakes.map_err(ServerError::cannot("start a thread"))?,
         })
     }
@@ -355,14 +359,22 @@ impl Shards {
         }
     }
 
-    /// Opens the listeners, and reports that the broker serves.
+    /// Opens the listeners after the bootstrap, and reports that the broker serves. If its settings are refused, it
+    /// begins a clean stop instead, because it may already lead partitions.
     fn open(
-        &self,
+        &mut self,
+        bootstrap: Result<Option<AuthorizerMode>, ServerError>,
         options: &Options,
         acceptor: &mut Acceptor,
         run: &mut Run,
         on_ready: &impl Fn(Endpoints),
     ) -> Result<(), ServerError> {
+        if let Err(refusal @ ServerError::Settings(_)) = bootstrap {
+            self.refusal = Some(refusal);
+            self.stop(false, acceptor, run);
+            return Ok(());
+        }
+        bootstrap?.inspect(|mode| exposure::warn_of_mode(options, *mode));
         acceptor.open(self.handle.status.sockets.load(Relaxed))?;
         self.handle.status.serves.store(true, Relaxed);
         run.ready(acceptor.address());
@@ -426,8 +438,8 @@ impl Shards {
                     }
                 },
                 Some(Ok(outcome)) = bootstrap.join_next(), if stopping.is_none() => {
-                    outcome?.inspect(|mode| exposure::warn_of_mode(options, *mode));
-                    self.open(options, acceptor, run, on_ready)?;
+                    self.open(outcome, options, acceptor, run, on_ready)?;
+                    stopping = self.refusal.as_ref().map(|_| Instant::now() + stop_max);
                 }
                 () = &mut prepared, if stopping.is_some() && !is_halting => {
                     is_halting = true;
@@ -454,7 +466,7 @@ impl Shards {
         }
         self.handle.status.serves.store(false, Relaxed);
         match stopping {
-            Some(_) => Ok(Halt::Clean),
+            Some(_) => self.refusal.map_or(Ok(Halt::Clean), Err),
             None => Ok(last),
         }
     }

@@ -38,8 +38,10 @@ fn assert_in_force(broker: &Broker) {
     }
 }
 
-fn retention_hours(broker: &Broker) -> String {
-    let row = client(broker, &words("cluster config get log.retention.hours"));
+/// The retention in the view of this broker, which has this id.
+fn retention_hours(broker: &Broker, id: usize) -> String {
+    let line = format!("cluster config get log.retention.hours --node {id}");
+    let row = client(broker, &words(&line));
     row.split('\t').nth(1).expect("a value").into()
 }
 
@@ -99,10 +101,11 @@ fn a_rolling_restart_changes_the_retention_but_a_first_shorter_one_stops_the_sta
     let refusal = failed(&output_of(&mut with_hours(1, "1")));
     let remedy = "`seedlog cluster config set log.retention.ms=3600000`";
     assert!(refusal.contains(remedy), "{refusal}");
-    assert_eq!(retention_hours(&all[1]), "168");
+    assert!(refusal.contains("event=stopping"), "{refusal}");
+    assert_eq!(retention_hours(&all[1], 2), "168");
 
     all[0] = started(&mut with_hours(1, "720"));
-    assert_eq!(retention_hours(&all[0]), "720");
+    assert_eq!(retention_hours(&all[0], 1), "720");
     for (id, hours, in_force) in [
         (2, "720", "720"),
         (1, "24", "24"),
@@ -112,7 +115,7 @@ fn a_rolling_restart_changes_the_retention_but_a_first_shorter_one_stops_the_sta
     ] {
         assert_eq!(stop(&mut all[id - 1], "-TERM"), Some(0));
         all[id - 1] = started(&mut with_hours(id, hours));
-        assert_eq!(retention_hours(&all[id - 1]), in_force, "{id} {hours}");
+        assert_eq!(retention_hours(&all[id - 1], id), in_force, "{id} {hours}");
     }
 }
 
@@ -129,7 +132,7 @@ fn a_variable_of_kafka_sets_the_retention_unless_it_is_new_and_shorter() {
         command
     };
     assert_eq!(
-        retention_hours(&started(command("new").env(HOURS, "1"))),
+        retention_hours(&started(command("new").env(HOURS, "1")), 0),
         "1"
     );
 
@@ -137,9 +140,9 @@ fn a_variable_of_kafka_sets_the_retention_unless_it_is_new_and_shorter() {
     client_with(&started(&mut old), &words("produce t"), b"kept\n");
     let refusal = failed(&output_of(command("old").env(HOURS, "1")));
     assert!(refusal.contains("remove the setting"), "{refusal}");
-    assert_eq!(retention_hours(&started(&mut old)), "168");
+    assert_eq!(retention_hours(&started(&mut old), 0), "168");
     assert_eq!(
-        retention_hours(&started(command("old").env(HOURS, "-1"))),
+        retention_hours(&started(command("old").env(HOURS, "-1")), 0),
         "-1"
     );
 }
