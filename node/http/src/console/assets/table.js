@@ -1,56 +1,47 @@
 // A table that sorts and pages its rows.
 
-import { act, h } from './dom.js';
-import { whole } from './text.js';
+import {act, h} from './dom.js'
+import {whole} from './text.js'
 
-const PAGE_SIZE = 50;
-const COLLATOR = new Intl.Collator('en', { numeric: true });
+const PAGE_SIZE = 50
+const COLLATOR = new Intl.Collator('en', {numeric: true})
 
 /** Shows which rows are on this page. `turn` gets the number of another page. */
 export function pager(page, pageSize, count, turn) {
-  if (count <= pageSize) return null;
-  const last = Math.ceil(count / pageSize) - 1;
-  // A disabled button would lose the focus.
-  const button = (text, to) =>
-    h('button', { 'aria-disabled': String(to === page), onclick: act(() => turn(to)) }, text);
-  return h(
-    'footer.pager',
-    h(
-      'span.muted',
-      `${whole(page * pageSize + 1)}–${whole(Math.min(count, (page + 1) * pageSize))} of ${whole(count)}`,
-    ),
-    button('First', 0),
-    button('Previous', Math.max(0, page - 1)),
-    button('Next', Math.min(last, page + 1)),
-    button('Last', last),
-  );
+	if (count <= pageSize) return null
+	const last = Math.ceil(count / pageSize) - 1
+	// A disabled button would lose the focus.
+	const button = (text, to) => h('button', {'aria-disabled': String(to === page), onclick: act(() => turn(to))}, text)
+	return h(
+		'footer.pager',
+		h('span.muted', `${whole(page * pageSize + 1)}–${whole(Math.min(count, (page + 1) * pageSize))} of ${whole(count)}`),
+		button('First', 0),
+		button('Previous', Math.max(0, page - 1)),
+		button('Next', Math.min(last, page + 1)),
+		button('Last', last),
+	)
 }
 
 function sorted(rows, column, isDescending) {
-  if (!column) return rows;
-  const compare = (a, b) => (column.isNumber ? Number(a ?? -1) - Number(b ?? -1) : COLLATOR.compare(a, b));
-  const pairs = rows.map((row) => [column.sort(row), row]);
-  return pairs.sort(([a], [b]) => (isDescending ? compare(b, a) : compare(a, b))).map(([, row]) => row);
+	if (!column) return rows
+	const compare = (a, b) => (column.isNumber ? Number(a ?? -1) - Number(b ?? -1) : COLLATOR.compare(a, b))
+	const pairs = rows.map(row => [column.sort(row), row])
+	return pairs.sort(([a], [b]) => (isDescending ? compare(b, a) : compare(a, b))).map(([, row]) => row)
 }
 
-const classOf = (column) =>
-  [column.isNumber && 'number', column.isMinor && 'minor', column.class].filter(Boolean).join(' ');
+const classOf = column => [column.isNumber && 'number', column.isMinor && 'minor', column.class].filter(Boolean).join(' ')
 
 function header(state, column) {
-  const isSorted = column.sort && state.sort === column.title;
-  const onclick = act(() => {
-    Object.assign(state, {
-      sort: column.title,
-      isDescending: isSorted ? !state.isDescending : column.isNumber,
-      page: 0,
-    });
-  });
-  const order = isSorted && (state.isDescending ? 'descending' : 'ascending');
-  return h(
-    'th',
-    { scope: 'col', class: classOf(column), 'aria-sort': order },
-    column.sort ? h('button', { onclick }, column.title) : (column.title ?? h('span', { 'aria-label': 'Actions' })),
-  );
+	const isSorted = column.sort && state.sort === column.title
+	const onclick = act(() => {
+		Object.assign(state, {sort: column.title, isDescending: isSorted ? !state.isDescending : column.isNumber, page: 0})
+	})
+	const order = isSorted && (state.isDescending ? 'descending' : 'ascending')
+	return h(
+		'th',
+		{scope: 'col', class: classOf(column), 'aria-sort': order},
+		column.sort ? h('button', {onclick}, column.title) : (column.title ?? h('span', {'aria-label': 'Actions'})),
+	)
 }
 
 /**
@@ -58,48 +49,48 @@ function header(state, column) {
  * `sort`. `isNumber` aligns it right, and `isMinor` hides it in a narrow window. `key` identifies a row.
  */
 export function table(state, columns, rows, key, whenEmpty) {
-  if (!rows.length) return whenEmpty;
-  const page = Math.min(state.page ?? 0, Math.ceil(rows.length / PAGE_SIZE) - 1);
-  const all = sorted(
-    rows,
-    columns.find((it) => it.sort && it.title === state.sort),
-    state.isDescending,
-  );
-  const row = (it) =>
-    h(
-      'tr',
-      { key: key(it) },
-      columns.map((column) => h('td', { class: classOf(column) }, column.cell(it))),
-    );
-  return [
-    h(
-      'div.scroll',
-      h(
-        'table',
-        h(
-          'thead',
-          h(
-            'tr',
-            columns.map((it) => header(state, it)),
-          ),
-        ),
-        h('tbody', all.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE).map(row)),
-      ),
-    ),
-    pager(page, PAGE_SIZE, rows.length, (to) => (state.page = to)),
-  ];
+	if (!rows.length) return whenEmpty
+	const page = Math.min(state.page ?? 0, Math.ceil(rows.length / PAGE_SIZE) - 1)
+	const all = sorted(
+		rows,
+		columns.find(it => it.sort && it.title === state.sort),
+		state.isDescending,
+	)
+	const row = it =>
+		h(
+			'tr',
+			{key: key(it)},
+			columns.map(column => h('td', {class: classOf(column)}, column.cell(it))),
+		)
+	return [
+		h(
+			'div.scroll',
+			h(
+				'table',
+				h(
+					'thead',
+					h(
+						'tr',
+						columns.map(it => header(state, it)),
+					),
+				),
+				h('tbody', all.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE).map(row)),
+			),
+		),
+		pager(page, PAGE_SIZE, rows.length, to => (state.page = to)),
+	]
 }
 
 /** A column of numbers that can be sorted. */
 export const numbers = (title, value, format = whole, more = {}) => ({
-  title,
-  isNumber: true,
-  sort: value,
-  cell: (it) => format(value(it)),
-  ...more,
-});
+	title,
+	isNumber: true,
+	sort: value,
+	cell: it => format(value(it)),
+	...more,
+})
 
 /** A column of text that can be sorted. */
-export const words = (title, value, more = {}) => ({ title, sort: value, cell: value, ...more });
+export const words = (title, value, more = {}) => ({title, sort: value, cell: value, ...more})
 
-export const MINOR = { isMinor: true };
+export const MINOR = {isMinor: true}

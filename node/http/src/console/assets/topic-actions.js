@@ -1,123 +1,123 @@
 // The dialogs that create, configure, grow, trim and delete a topic.
 
-import { admin, openDialog, preview } from './dialog.js';
-import { h } from './dom.js';
-import { numbers, table } from './table.js';
-import { distance, plural, toPosition } from './text.js';
-import { href, input, muted, notice, row } from './widgets.js';
+import {admin, openDialog, preview} from './dialog.js'
+import {h} from './dom.js'
+import {numbers, table} from './table.js'
+import {distance, plural, toPosition} from './text.js'
+import {href, input, muted, notice, row} from './widgets.js'
 
-const path = (name) => `topics/${encodeURIComponent(name)}`;
-const COUNT = { type: 'number', min: 1, placeholder: 'Default' };
+const path = name => `topics/${encodeURIComponent(name)}`
+const COUNT = {type: 'number', min: 1, placeholder: 'Default'}
 
 function parseConfig(line) {
-  const [name, ...value] = line.split('=');
-  if (!value.length) throw { message: 'write each config as name=value' };
-  return { name: name.trim(), value: value.join('=').trim() };
+	const [name, ...value] = line.split('=')
+	if (!value.length) throw {message: 'write each config as name=value'}
+	return {name: name.trim(), value: value.join('=').trim()}
 }
 
 export function createTopic() {
-  const form = { name: '', partitions: '', replicas: '', configs: '' };
-  openDialog({
-    title: 'Create a topic',
-    button: 'Create',
-    content: () => [
-      input('Name', form, 'name', { required: true }),
-      row(input('Partitions', form, 'partitions', COUNT), input('Replicas', form, 'replicas', COUNT)),
-      input('Configs, one on each line', form, 'configs', { rows: 3, placeholder: 'retention.ms=7d' }),
-    ],
-    async run() {
-      const name = form.name.trim();
-      await admin('topics', {
-        topic_name: name,
-        partitions_count: form.partitions || null,
-        replication_factor: form.replicas || null,
-        configs: (form.configs.match(/^.*\S.*$/gm) ?? []).map(parseConfig),
-      });
-      location.hash = href('topic', { name });
-      return `Created topic ${name}`;
-    },
-  });
+	const form = {name: '', partitions: '', replicas: '', configs: ''}
+	openDialog({
+		title: 'Create a topic',
+		button: 'Create',
+		content: () => [
+			input('Name', form, 'name', {required: true}),
+			row(input('Partitions', form, 'partitions', COUNT), input('Replicas', form, 'replicas', COUNT)),
+			input('Configs, one on each line', form, 'configs', {rows: 3, placeholder: 'retention.ms=7d'}),
+		],
+		async run() {
+			const name = form.name.trim()
+			await admin('topics', {
+				topic_name: name,
+				partitions_count: form.partitions || null,
+				replication_factor: form.replicas || null,
+				configs: (form.configs.match(/^.*\S.*$/gm) ?? []).map(parseConfig),
+			})
+			location.hash = href('topic', {name})
+			return `Created topic ${name}`
+		},
+	})
 }
 
-export function editConfig(topic, { name, value, documentation }) {
-  const form = { value: value ?? '', isReset: false };
-  openDialog({
-    title: `Change ${name}`,
-    button: 'Save',
-    // These configs can delete records.
-    confirm: /^(retention\.|cleanup\.policy)/.test(name) && topic,
-    content: () => [
-      muted(documentation),
-      input('Value, also with a unit such as 7d or 10MiB', form, 'value', { disabled: form.isReset }),
-      input('Use the default instead', form, 'isReset', { type: 'checkbox' }),
-    ],
-    async run() {
-      const change = form.isReset ? { name, operation: 'DELETE' } : { name, value: form.value.trim() };
-      await admin(`${path(topic)}/configs:alter`, { data: [change] });
-      return `Changed ${name}`;
-    },
-  });
+export function editConfig(topic, {name, value, documentation}) {
+	const form = {value: value ?? '', isReset: false}
+	openDialog({
+		title: `Change ${name}`,
+		button: 'Save',
+		// These configs can delete records.
+		confirm: /^(retention\.|cleanup\.policy)/.test(name) && topic,
+		content: () => [
+			muted(documentation),
+			input('Value, also with a unit such as 7d or 10MiB', form, 'value', {disabled: form.isReset}),
+			input('Use the default instead', form, 'isReset', {type: 'checkbox'}),
+		],
+		async run() {
+			const change = form.isReset ? {name, operation: 'DELETE'} : {name, value: form.value.trim()}
+			await admin(`${path(topic)}/configs:alter`, {data: [change]})
+			return `Changed ${name}`
+		},
+	})
 }
 
 export function growTopic(name, count) {
-  const form = { total: String(count + 1) };
-  openDialog({
-    title: `Add partitions to ${name}`,
-    button: 'Add',
-    content: () => [
-      input(`Partitions in all, now ${count}`, form, 'total', { type: 'number', min: count + 1, required: true }),
-      notice('warn', 'Keys will map to other partitions, and a partition cannot be removed.'),
-    ],
-    async run() {
-      await admin(path(name), { partitions_count: form.total }, 'PATCH');
-      return `${name} has ${plural(Number(form.total), 'partition')}`;
-    },
-  });
+	const form = {total: String(count + 1)}
+	openDialog({
+		title: `Add partitions to ${name}`,
+		button: 'Add',
+		content: () => [
+			input(`Partitions in all, now ${count}`, form, 'total', {type: 'number', min: count + 1, required: true}),
+			notice('warn', 'Keys will map to other partitions, and a partition cannot be removed.'),
+		],
+		async run() {
+			await admin(path(name), {partitions_count: form.total}, 'PATCH')
+			return `${name} has ${plural(Number(form.total), 'partition')}`
+		},
+	})
 }
 
 export function trimTopic(name) {
-  const [form, state, url] = [{ to: '7d', partition: '' }, {}, `${path(name)}/records:delete`];
-  const plan = preview(url, () => ({ to: toPosition(form.to), partition_id: form.partition || null }));
-  const deleted = (it) => distance(it.before, it.after);
-  const sum = (rows) => rows.reduce((all, it) => all + deleted(it), 0);
-  const columns = [
-    numbers('Partition', (it) => it.partition_id, String),
-    numbers('New start', (it) => it.after),
-    numbers('Deleted', deleted),
-    numbers('Kept', (it) => distance(it.after, it.end)),
-  ];
-  openDialog({
-    title: `Trim ${name}`,
-    button: 'Delete records',
-    confirm: name,
-    content: () => [
-      row(
-        input('Delete before', form, 'to', { required: true }),
-        input('Partition', form, 'partition', { type: 'number', min: 0, placeholder: 'All' }),
-      ),
-      muted('An offset, an age such as 7d, a local time such as 2030-01-31 12:00, or end.'),
-      plan.view((rows) => [
-        h('p', h('strong', plural(sum(rows), 'record')), ' will be deleted for good.'),
-        table(state, columns, rows, (it) => it.partition_id),
-      ]),
-    ],
-    async run() {
-      const rows = plan.rows();
-      await admin(url, { offsets: rows.map((it) => ({ partition_id: it.partition_id, offset: it.after })) });
-      return `Deleted ${plural(sum(rows), 'record')} of ${name}`;
-    },
-  });
+	const [form, state, url] = [{to: '7d', partition: ''}, {}, `${path(name)}/records:delete`]
+	const plan = preview(url, () => ({to: toPosition(form.to), partition_id: form.partition || null}))
+	const deleted = it => distance(it.before, it.after)
+	const sum = rows => rows.reduce((all, it) => all + deleted(it), 0)
+	const columns = [
+		numbers('Partition', it => it.partition_id, String),
+		numbers('New start', it => it.after),
+		numbers('Deleted', deleted),
+		numbers('Kept', it => distance(it.after, it.end)),
+	]
+	openDialog({
+		title: `Trim ${name}`,
+		button: 'Delete records',
+		confirm: name,
+		content: () => [
+			row(
+				input('Delete before', form, 'to', {required: true}),
+				input('Partition', form, 'partition', {type: 'number', min: 0, placeholder: 'All'}),
+			),
+			muted('An offset, an age such as 7d, a local time such as 2030-01-31 12:00, or end.'),
+			plan.view(rows => [
+				h('p', h('strong', plural(sum(rows), 'record')), ' will be deleted for good.'),
+				table(state, columns, rows, it => it.partition_id),
+			]),
+		],
+		async run() {
+			const rows = plan.rows()
+			await admin(url, {offsets: rows.map(it => ({partition_id: it.partition_id, offset: it.after}))})
+			return `Deleted ${plural(sum(rows), 'record')} of ${name}`
+		},
+	})
 }
 
-export const deleteTopic = (name) =>
-  openDialog({
-    title: `Delete ${name}`,
-    button: 'Delete',
-    confirm: name,
-    content: () => h('p', 'This deletes the topic and all its records for good.'),
-    async run() {
-      await admin(path(name), undefined, 'DELETE');
-      location.hash = href('topics');
-      return `Deleted topic ${name}`;
-    },
-  });
+export const deleteTopic = name =>
+	openDialog({
+		title: `Delete ${name}`,
+		button: 'Delete',
+		confirm: name,
+		content: () => h('p', 'This deletes the topic and all its records for good.'),
+		async run() {
+			await admin(path(name), undefined, 'DELETE')
+			location.hash = href('topics')
+			return `Deleted topic ${name}`
+		},
+	})
