@@ -130,7 +130,7 @@ stage tiering all_but_pages "tiered storage with real clients, Kafka's tools and
   'broker; held 8 stories 1200 .ci/tiering/run'
 stage mirror everything "seedlog mirror from Kafka under faults, applications that move, and a standby" \
   'broker; held 8 stories 1200 .ci/mirror/run'
-stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 36 steps 900 .ci/console/run'
+stage console all_but_pages "the console's pages and actions in a browser" 'broker; held 69 steps 1500 .ci/console/run'
 stage chaos everything "faulty and correct applications under seedlog chaos, and the manual's recipes" \
   'broker; held 80 "mistakes, runs and recipes" 2700 .ci/chaos/run'
 stage install all_but_pages "cargo install and cargo package" 'held 4 brokers 2400 .ci/install/run'

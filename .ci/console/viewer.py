@@ -4,6 +4,7 @@ import re
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 from urllib.parse import urlencode
 
 from playwright.sync_api import Browser, Locator, expect, sync_playwright
@@ -24,9 +25,9 @@ def chromium() -> Iterator[Browser]:
 
 
 class Viewer:
-    def __init__(self, browser: Browser, url: str) -> None:
+    def __init__(self, browser: Browser, url: str, **options: Any) -> None:
         self.url = url
-        self.page = browser.new_page(viewport={"width": WIDE, "height": 800}, timezone_id="UTC")
+        self.page = browser.new_page(viewport={"width": WIDE, "height": 800}, timezone_id="UTC", **options)
         self.page.set_default_timeout(LIMIT_MS)
         self.faults: list[str] = []
         self.values = self.page.locator("summary .value")
@@ -43,6 +44,14 @@ class Viewer:
     def note_request(self, url: str) -> None:
         if not url.startswith((f"{self.url}/", f"blob:{self.url}/")):
             self.faults.append(f"a request to {url}")
+
+    @contextmanager
+    def shown_on_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            print("The page:", self.page.locator("body").inner_text()[:3000], *self.faults, sep="\n")
+            raise
 
     def open(self, name: str, /, **query: object) -> None:
         self.page.goto(f"{self.url}/ui/#/{name}?{urlencode(query)}")

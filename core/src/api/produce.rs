@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::fetch::CurrentLeader;
 use super::metadata::Endpoint;
 use super::topic_ref::{TopicRef, per_topic};
+use crate::codec::OWN_TAG;
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
 use crate::schema;
@@ -138,6 +139,9 @@ schema! {
         producer_epoch: i16 = -1, since(3);
         /// Whether the client understands PRODUCER_FENCED.
         knows_fenced: bool, implied_since(4);
+        /// Unless it is -1, the request only aborts the transaction that has this start time in DescribeTransactions. If
+        /// that one is over, it gets INVALID_TXN_STATE and fences nobody. This is a Seedlog extension.
+        abort_start_time_ms: i64 = -1, tag(OWN_TAG);
     }
 
     /// The response to InitProducerId.

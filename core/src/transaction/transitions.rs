@@ -72,6 +72,13 @@ impl<'a> Transition<'a> {
             return Err(ErrorCode::InvalidTransactionTimeout);
         }
         self.wait_for_markers()?;
+        // The request is decided again after the markers of its own abort.
+        let is_meant = |it: &TransactionValue| {
+            it.started_ms == request.abort_start_time_ms && (it.state == Ongoing || it.is_forced)
+        };
+        if request.abort_start_time_ms != -1 && !self.current.is_some_and(is_meant) {
+            return Err(ErrorCode::InvalidTxnState);
+        }
         let mut value = match self.current {
             None => self.create(held, spare_id)?,
             // A retry, or a producer whose transaction has timed out.

@@ -62,6 +62,9 @@ pub enum ClientErrorKind {
     UnexpectedResponse(Box<Response>),
     #[error("{0}")]
     Malformed(String),
+    /// The responses may be incomplete, so they prove nothing.
+    #[error("{0}")]
+    Doubt(String),
     #[error(
         "no controller is available; a majority of the voters must be able to reach each other"
     )]

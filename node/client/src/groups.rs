@@ -286,23 +286,33 @@ pub fn commit(
     })
 }
 
-/// Looks up the end offsets of all partitions of these topics. A topic that was deleted meanwhile is skipped.
-pub fn ends<'a>(
+/// Looks up the offsets of all partitions of these topics at `EARLIEST` or `LATEST`. A topic that was deleted meanwhile is
+/// skipped.
+pub fn offsets_at<'a>(
     client: &mut Client,
     topics: impl IntoIterator<Item = &'a str>,
+    timestamp: i64,
 ) -> Result<Offsets, ClientError> {
     let mut found = Offsets::new();
     for name in BTreeSet::from_iter(topics) {
-        match describe_topic(client, name).and_then(|topic| offsets(client, &topic, LATEST)) {
-            Ok(ends) => {
-                let keyed = |(index, end)| (TopicPartition::new(name, index), end);
-                found.extend(ends.into_iter().map(keyed));
+        match describe_topic(client, name).and_then(|topic| offsets(client, &topic, timestamp)) {
+            Ok(offsets) => {
+                let keyed = |(index, offset)| (TopicPartition::new(name, index), offset);
+                found.extend(offsets.into_iter().map(keyed));
             }
             Err(failure) if failure.code() == ErrorCode::UnknownTopicOrPartition => {}
             Err(failure) => return Err(failure),
         }
     }
     Ok(found)
+}
+
+/// [`offsets_at`] the end.
+pub fn ends<'a>(
+    client: &mut Client,
+    topics: impl IntoIterator<Item = &'a str>,
+) -> Result<Offsets, ClientError> {
+    offsets_at(client, topics, LATEST)
 }
 
 /// The consumer lag. A client may commit an offset beyond the end, which counts as no lag.

@@ -94,6 +94,25 @@ fn has_error(response: &Response) -> bool {
     }
 }
 
+/// The partition whose leader gets the whole request, if the request is of that kind and names one.
+fn first_partition(request: &Request) -> Option<(&str, i32)> {
+    Some(match request {
+        Request::Produce(it) => {
+            let topic = it.topics.first()?;
+            (&topic.topic.name, topic.partitions.first()?.index)
+        }
+        Request::DescribeProducers(it) => {
+            let topic = it.topics.first()?;
+            (&topic.topic.name, *topic.partitions.first()?)
+        }
+        Request::WriteTxnMarkers(it) => {
+            let topic = it.markers.first()?.topics.first()?;
+            (&topic.name, *topic.partitions.first()?)
+        }
+        _ => return None,
+    })
+}
+
 /// A broker's address, as `--bootstrap` takes it.
 pub fn join_host_port(host: &str, port: i32) -> String {
     if host.contains(':') {
@@ -244,17 +263,8 @@ impl Client {
                 self.call_any(request)
             }
             _ if self.brokers.is_empty() => call(&mut self.bootstrap, request),
-            Request::Produce(it) => {
-                let topic = &it.topics[0];
-                self.call_leader(&topic.topic.name, topic.partitions[0].index, request)
-            }
-            Request::DescribeProducers(it) => {
-                let topic = &it.topics[0];
-                self.call_leader(&topic.topic.name, topic.partitions[0], request)
-            }
-            Request::WriteTxnMarkers(it) => {
-                let topic = &it.markers[0].topics[0];
-                self.call_leader(&topic.name, topic.partitions[0], request)
+            _ if let Some((topic, index)) = first_partition(request) => {
+                self.call_leader(topic, index, request)
             }
             Request::Fetch(it) => self.fetch(it),
             Request::ListOffsets(it) => self.list_offsets(it),
@@ -435,13 +445,16 @@ impl Client {
     }
 
     fn list_offsets(&mut self, request: &ListOffsetsRequest) -> Result<Response, ClientError> {
-        let (topic, mut all) = (&request.topics[0], ListOffsetsResponse::default());
-        for (leader, share) in self.by_leader(&topic.topic, &topic.partitions, |it| it.index)? {
-            let mut part = request.clone();
-            part.topics[0].partitions = share;
-            match self.call_node(leader, &Request::ListOffsets(part))? {
-                Response::ListOffsets(it) => all.topics.extend(it.topics),
-                other => return Ok(other),
+        let mut all = ListOffsetsResponse::default();
+        for topic in &request.topics {
+            for (leader, share) in self.by_leader(&topic.topic, &topic.partitions, |it| it.index)? {
+                let mut part = request.clone();
+                part.topics = vec![topic.clone()];
+                part.topics[0].partitions = share;
+                match self.call_node(leader, &Request::ListOffsets(part))? {
+                    Response::ListOffsets(it) => all.topics.extend(it.topics),
+                    other => return Ok(other),
+                }
             }
         }
         Ok(Response::ListOffsets(all))

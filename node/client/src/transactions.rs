@@ -8,9 +8,9 @@ use seedlog_net::proxy::Session;
 use crate::cluster::TopicPartition;
 use crate::error::{ClientError, check_code, check_response, with_retries};
 use crate::records::init_producer;
+use crate::response;
 use crate::routing::Client;
 use crate::topics::{metadata, topic_ref};
-use crate::{call, response};
 
 /// The states of a transaction whose markers are not all written.
 pub const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
@@ -91,6 +91,16 @@ impl Producer {
     }
 }
 
+/// Builds the request that aborts this transaction as a new producer would, and no later one.
+pub fn abort_request(transaction: &DescribedTransaction) -> InitProducerIdRequest {
+    InitProducerIdRequest {
+        transactional_id: Some(transaction.transactional_id.clone()),
+        transaction_timeout_ms: transaction.timeout_ms,
+        abort_start_time_ms: transaction.start_time_ms,
+        ..Default::default()
+    }
+}
+
 /// An EndTxn has not succeeded.
 #[derive(Debug)]
 pub enum EndError {
@@ -126,7 +136,7 @@ pub fn state_topic(client: &mut Client) -> Result<TopicMetadata, ClientError> {
         .unwrap_or_default())
 }
 
-fn describe_request(id: &str) -> Request {
+pub fn describe_request(id: &str) -> Request {
     let transactional_ids = vec![id.into()];
     Request::DescribeTransactions(DescribeTransactionsRequest { transactional_ids })
 }
@@ -154,12 +164,16 @@ pub fn describe(client: &mut Client, id: &str) -> Result<DescribedTransaction, C
     })
 }
 
-/// Fails unless an ACL for all ids lets the user describe them. [`list`] leaves out the others without an error.
-pub fn check_sees_all(client: &mut Client) -> Result<(), ClientError> {
-    match check_response(&client.call(&describe_request("*"))?, &subject("*")) {
-        Err(error) if error.code() == ErrorCode::TransactionalIdAuthorizationFailed => Err(error),
-        _ => Ok(()),
-    }
+/// Asks a leader for the producers of these partitions, which must be sorted.
+pub fn producers_request<'a>(keys: impl IntoIterator<Item = &'a TopicPartition>) -> Request {
+    let keys = Vec::from_iter(keys);
+    let topics = keys.chunk_by(|a, b| a.topic == b.topic).map(|run| {
+        let indexes = run.iter().map(|it| it.index).collect();
+        TopicIndexes::new(topic_ref(&run[0].topic), indexes)
+    });
+    Request::DescribeProducers(DescribeProducersRequest {
+        topics: topics.collect(),
+    })
 }
 
 /// The producers with an open transaction in a partition, oldest first. It asks the leader once.
@@ -167,9 +181,8 @@ pub fn open_in(
     client: &mut Client,
     key: &TopicPartition,
 ) -> Result<Vec<ActiveProducer>, ClientError> {
-    let topics = vec![TopicIndexes::new(topic_ref(&key.topic), vec![key.index])];
-    let request = DescribeProducersRequest { topics };
-    open_producers(call!(client, DescribeProducers, request), key)
+    let response = client.call(&producers_request([key]))?;
+    open_producers(response!(DescribeProducers, response), key)
 }
 
 /// The producers with an open transaction in a response about one partition, oldest first.
@@ -191,12 +204,9 @@ pub fn open_producers(
     Ok(open)
 }
 
-/// Has the leader append an abort marker, without a word to the coordinator (KIP-664).
-pub fn write_abort_marker(
-    client: &mut Client,
-    key: &TopicPartition,
-    producer: &ActiveProducer,
-) -> Result<(), ClientError> {
+/// Builds the request that has the leader append an abort marker, without a word to the coordinator (KIP-664). It must
+/// not be retried, because a late marker could abort the producer's next transaction.
+pub fn abort_marker_request(key: &TopicPartition, producer: &ActiveProducer) -> Request {
     let markers = vec![WritableTxnMarker {
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch as i16,
@@ -208,11 +218,7 @@ pub fn write_abort_marker(
         // Kafka takes no marker with a negative one from a client.
         coordinator_epoch: producer.coordinator_epoch.max(0),
     }];
-    // There is no retry, because a late marker could abort the producer's next transaction.
-    let response = client.call(&Request::WriteTxnMarkers(WriteTxnMarkersRequest {
-        markers,
-    }))?;
-    check_response(&response, &format!("abort marker for {key}"))
+    Request::WriteTxnMarkers(WriteTxnMarkersRequest { markers })
 }
 
 /// For how long the transaction has been open, by this machine's clock; `None` if it is complete.

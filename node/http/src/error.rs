@@ -32,6 +32,7 @@ impl ApiError {
     pub const WRONG_FORMAT: u16 = 40601;
     pub const NAME_TAKEN: u16 = 40902;
     pub const WRONG_STATE: u16 = 40903;
+    pub const OUTDATED: u16 = 40904;
     pub const INVALID: u16 = 42206;
     pub const PERMANENT: u16 = 50002;
     pub const RETRIABLE: u16 = 50003;

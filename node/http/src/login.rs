@@ -227,11 +227,14 @@ impl LoginSession {
         let mut identity = self.origin.identity.clone();
         if let Some(sasl) = &self.sasl {
             let verdict = self.logins.check(&self.origin, sasl).await;
-            if verdict
-                .as_ref()
-                .is_err_and(|it| it.code == ApiError::UNAUTHENTICATED)
+            // The holder of a token has typed no wrong password. It was right when the token was issued.
+            if self.token.is_some()
+                && verdict
+                    .as_ref()
+                    .is_err_and(|it| it.code == ApiError::UNAUTHENTICATED)
             {
                 self.revoke_token();
+                return Err(login_ended());
             }
             (identity.principal, _) = verdict?;
         }

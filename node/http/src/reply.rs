@@ -1,8 +1,8 @@
 //! Builds responses.
 
-use std::convert::Infallible;
+use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -20,21 +20,27 @@ pub type Reply = hyper::Response<Body>;
 pub enum Body {
     Whole(Bytes),
     Stream(Receiver<Bytes>),
+    /// A stream that is whole only after an empty chunk.
+    Download(Receiver<Bytes>),
 }
 
 impl hyper::body::Body for Body {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = io::Error;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let next = match self.get_mut() {
             Body::Whole(bytes) => {
                 Poll::Ready(Some(std::mem::take(bytes)).filter(|it| !it.is_empty()))
             }
             Body::Stream(chunks) => chunks.poll_recv(context),
+            Body::Download(chunks) => match ready!(chunks.poll_recv(context)) {
+                Some(chunk) => Poll::Ready(Some(chunk).filter(|it| !it.is_empty())),
+                None => return Poll::Ready(Some(Err(io::ErrorKind::UnexpectedEof.into()))),
+            },
         };
         next.map(|it| it.map(|it| Ok(Frame::data(it))))
     }
@@ -46,7 +52,7 @@ impl hyper::body::Body for Body {
     fn size_hint(&self) -> SizeHint {
         match self {
             Body::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Body::Stream(_) => SizeHint::default(),
+            Body::Stream(_) | Body::Download(_) => SizeHint::default(),
         }
     }
 }
@@ -76,6 +82,16 @@ pub fn stream(content_type: &'static str) -> (Sender<Bytes>, Reply) {
     (
         sender,
         typed(StatusCode::OK, content_type, Body::Stream(chunks)),
+    )
+}
+
+/// A [`stream`] that ends with an empty chunk. If the sender is dropped before that, the connection breaks off, so that
+/// no client takes a part for the whole.
+pub fn download(content_type: &'static str) -> (Sender<Bytes>, Reply) {
+    let (sender, chunks) = channel(1);
+    (
+        sender,
+        typed(StatusCode::OK, content_type, Body::Download(chunks)),
     )
 }
 

@@ -30,6 +30,8 @@ pub struct Decoder {
     total_bytes: usize,
     /// A schema has failed, and may have used up the runner's time.
     has_failure: bool,
+    /// The highest id that the registry has given, if that is known.
+    pub max_id: Option<i32>,
 }
 
 impl Decoder {
@@ -40,11 +42,18 @@ impl Decoder {
             records_max: usize::MAX,
             total_bytes: 0,
             has_failure: false,
+            max_id: None,
         }
     }
 
     pub fn knows(&self, id: SchemaId) -> bool {
         self.schemas.contains_key(&id)
+    }
+
+    /// Whether the registry has given this id, and the reader cannot have its schema.
+    fn is_lost(&self, id: SchemaId) -> bool {
+        matches!(id, SchemaId::Id(number @ 1..) if Some(number) <= self.max_id)
+            && self.schemas.get(&id).is_none_or(Lookup::is_err)
     }
 
     /// Returns the results for the first of these parts. If the child dies, the schema fails for the whole fetch.
@@ -114,7 +123,7 @@ impl Decoder {
             results
                 .get_mut(id)?
                 .next()
-                .filter(|it| it.is_ok() || bytes.len() != 3)
+                .filter(|it| it.is_ok() || bytes.len() != 3 || self.is_lost(*id))
         };
         Ok(Some(
             records

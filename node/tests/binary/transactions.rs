@@ -9,6 +9,9 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 use serde_json::json;
 
 use crate::access::{assert_fails, json_of};
+use crate::cluster::{logged, member};
+use crate::http::admin::ask;
+use crate::http::web::{Web, column};
 use crate::log::{event, logging_to};
 use crate::metrics::{get, value};
 use crate::operate::{racked, run, succeeds, wait_for_output};
@@ -298,7 +301,11 @@ fn an_import_outlives_its_leader_and_its_coordinator() {
 #[test]
 fn a_transaction_that_an_unclean_election_has_left_hanging_is_found_and_aborted() {
     let data = scratch_dir("txn-hanging");
-    let [mut one, mut two, three] = [1, 2, 3].map(|id| racked(&data, 8310, id)).map(ready);
+    let flags = "--cluster-id test --format-if-empty --shards 1 --listener http://127.0.0.1:0?console&admin";
+    let mut three = spawned(&mut member(&data.join("3"), 8310, 3, flags));
+    let [mut one, mut two] = [1, 2].map(|id| racked(&data, 8310, id)).map(ready);
+    let web = Web::at(words(&logged(&mut three.process, "the HTTP API is at http://"))[0]);
+    let three = ready(three);
     for (topic, replicas) in [("t", "3"), (TRANSACTIONS_TOPIC, "1,2")] {
         run(
             &three,
@@ -315,9 +322,11 @@ fn a_transaction_that_an_unclean_election_has_left_hanging_is_found_and_aborted(
         &format!("cluster status --why {TRANSACTIONS_TOPIC}"),
         "isr=1\n",
     );
-    let mut import = Import::begin(&three, "x", "hanging");
-    import.process.kill().expect("killed");
-    import.end();
+    for id in ["x", "y"] {
+        let mut import = Import::begin(&three, id, &format!("hanging-{id}"));
+        import.process.kill().expect("killed");
+        import.end();
+    }
     client_with(&three, &words("produce t"), b"after");
     let id = &json_of(&three, "txn describe x")["producer_id"];
     let abort = format!("txn abort --topic t --partition 0 --producer-id {id}");
@@ -329,6 +338,9 @@ fn a_transaction_that_an_unclean_election_has_left_hanging_is_found_and_aborted(
         "__transaction_state/0 has no leader",
     );
     assert_fails(&three, &abort, 1, "nothing was aborted");
+    // No partition of this topic has a leader.
+    let offline = run(&three, &format!("topic describe {TRANSACTIONS_TOPIC}"));
+    assert!(offline.contains("0  leader=-1 "), "{offline}");
 
     succeeds(
         &three,
@@ -340,7 +352,17 @@ fn a_transaction_that_an_unclean_election_has_left_hanging_is_found_and_aborted(
         &format!("run `seedlog {abort}`"),
     );
     assert_eq!(committed(&two, ""), "");
+    let hanging = || {
+        column(
+            &web.get("/ui/api/transactions").ok()["hanging"],
+            "first_offset",
+        )
+    };
+    until(|| hanging().to_string(), |it| it == r#"["0","1"]"#);
     succeeds(&two, &abort);
+    let of_api = json!({"hanging": {"topic_name": "t", "partition_id": 0, "first_offset": 1}});
+    ask(&web, "POST transactions:abort", &of_api).ok();
+    assert_eq!(hanging(), json!([]));
     assert_eq!(committed(&two, ""), "after\n");
     drop((two, three));
     fs::remove_dir_all(&data).expect("removed");

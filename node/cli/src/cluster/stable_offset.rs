@@ -3,6 +3,7 @@
 use seedlog_base::logging::escape;
 use seedlog_client::cluster::TopicPartition;
 use seedlog_client::error::ClientError;
+use seedlog_client::hanging::{Verdict, judge};
 use seedlog_client::routing::Client;
 use seedlog_client::transactions::{age_ms, open_in};
 use seedlog_core::api::ActiveProducer;
@@ -10,7 +11,6 @@ use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::txn::describe::progress;
-use crate::txn::hanging::{Verdict, judge};
 
 /// The oldest open transaction of a partition.
 pub struct OldestTransaction {
@@ -27,7 +27,7 @@ impl OldestTransaction {
         let oldest = open_in(client, key)?.first().copied();
         let transaction = oldest.map(|producer| OldestTransaction {
             producer,
-            verdict: judge(client, key, &producer),
+            verdict: judge(client, key, &producer).map_err(CommandError::from),
         });
         Ok(transaction.filter(|it| !matches!(it.verdict, Ok(Verdict::Ended))))
     }

@@ -1,10 +1,14 @@
 //! `seedlog group describe`: prints a group's members, its committed offsets or queues, and its lag.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use seedlog_base::logging::escape;
+use seedlog_base::logging::writer::report_error;
 use seedlog_client::groups::{self, Described};
+use seedlog_client::progress::Progress;
 use seedlog_client::queues::SHARE;
+use seedlog_client::topics::EARLIEST;
 use serde_json::{Value, json};
 
 use crate::error::CommandError;
@@ -14,17 +18,35 @@ use crate::output::{Output, or_dash, print_json, print_line, print_table};
 use crate::target::Target;
 
 /// How far the group is in one partition.
-struct Progress<'a> {
+struct Row<'a> {
     topic: &'a str,
     index: i32,
     committed: Option<i64>,
-    end: Option<i64>,
+    /// The offsets that the partition has, unless its topic is deleted.
+    log: Option<Range<i64>>,
     owner: Option<&'a str>,
 }
 
-impl Progress<'_> {
+impl Row<'_> {
+    fn end(&self) -> Option<i64> {
+        self.log.as_ref().map(|it| it.end)
+    }
+
     fn lag(&self) -> Option<i64> {
-        Some(groups::lag(self.committed?, self.end?))
+        Some(Progress::committed(self.committed?).pending_in(self.log.as_ref()?))
+    }
+
+    fn deleted(&self) -> Option<i64> {
+        Some(Progress::committed(self.committed?).deleted(self.log.as_ref()?))
+    }
+
+    fn warn(&self) {
+        let place = format!("{}/{}", escape::name(self.topic), self.index);
+        if let Some(count @ 1..) = self.deleted() {
+            report_error(&format!(
+                "warning: {place} has deleted offsets that the group had not read: {count}"
+            ));
+        }
     }
 
     fn as_json(&self) -> Value {
@@ -32,8 +54,9 @@ impl Progress<'_> {
             "topic": self.topic,
             "partition": self.index,
             "committed": self.committed,
-            "end": self.end,
+            "end": self.end(),
             "lag": self.lag(),
+            "deleted_unread": self.deleted(),
             "owner": self.owner,
         })
     }
@@ -43,7 +66,7 @@ impl Progress<'_> {
             escape::name(self.topic),
             self.index.to_string(),
             or_dash(self.committed),
-            or_dash(self.end),
+            or_dash(self.end()),
             or_dash(self.lag()),
             or_dash(self.owner.map(escape::name)),
         ]
@@ -81,22 +104,30 @@ pub fn describe(
         .collect();
     let partitions: BTreeSet<_> = committed.keys().chain(owners.keys().copied()).collect();
     // Request the end offsets after the commits, so that no commit appears to be past the end.
-    let ends = groups::ends(client, partitions.iter().map(|it| it.topic.as_str()))?;
-    let progress = Vec::from_iter(partitions.into_iter().map(|it| Progress {
-        topic: &it.topic,
-        index: it.index,
-        committed: committed.get(it).copied(),
-        end: ends.get(it).copied(),
-        owner: owners.get(it).copied(),
+    let topics = BTreeSet::from_iter(partitions.iter().map(|it| it.topic.as_str()));
+    let starts = groups::offsets_at(client, topics.clone(), EARLIEST)?;
+    let ends = groups::ends(client, topics)?;
+    let progress = Vec::from_iter(partitions.into_iter().map(|it| {
+        Row {
+            topic: &it.topic,
+            index: it.index,
+            committed: committed.get(it).copied(),
+            log: starts
+                .get(it)
+                .zip(ends.get(it))
+                .map(|(start, end)| *start..*end),
+            owner: owners.get(it).copied(),
+        }
     }));
+    progress.iter().for_each(Row::warn);
     if output == Output::Json {
         return print_json(&as_json(
             &group,
-            progress.iter().map(Progress::as_json).collect(),
+            progress.iter().map(Row::as_json).collect(),
         ));
     }
     print_members(&group, why, output)?;
-    let mut rows = progress.iter().map(Progress::cells);
+    let mut rows = progress.iter().map(Row::cells);
     if output == Output::Terminal {
         print_line("")?;
         return print_table(

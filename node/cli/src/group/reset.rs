@@ -1,12 +1,14 @@
 //! `seedlog group reset`: sets the committed offsets, or the queues, of a group that has no members.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::stderr;
 
 use clap::{ArgGroup, Args};
 use seedlog_base::logging::escape;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::error::ClientError;
 use seedlog_client::position::Position;
+use seedlog_client::progress::{self, GroupProgress, Move};
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{EARLIEST, LATEST, describe_partitions, is_denied, offsets};
 use seedlog_client::{groups, queues};
@@ -17,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::group::name::find_group;
-use crate::output::{Output, or_dash, print_json, print_line, print_table};
+use crate::output::{Output, counted, or_dash, print_json, print_line, print_table};
 use crate::target::Target;
 
 #[derive(Args, Debug)]
@@ -48,6 +50,8 @@ pub struct Reset {
     target: Target,
 }
 
+type Moves = BTreeMap<TopicPartition, Move>;
+
 /// The error for a group with members, which would overwrite the new offsets.
 pub fn has_members(name: &str) -> CommandError {
     let name = escape::name(name);
@@ -62,9 +66,9 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
     let name = &find_group(client, &options.name)?;
     let is_share = is_share_group(client, name, options.share)?;
     let committed = if is_share {
-        queues::starts(&queues::queues_of(client, name)?)
+        progress::of_queues(&queues::queues_of(client, name)?)
     } else {
-        groups::committed_by(client, name)?
+        progress::of_commits(&groups::committed_by(client, name)?)
     };
     // Old clients may commit without a group id. Otherwise an empty one is an unset variable of a script.
     if name.is_empty() && committed.is_empty() {
@@ -75,12 +79,11 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
     } else {
         options.topics.iter().collect()
     };
-    let mut planned = Offsets::new();
+    let mut moves = Moves::new();
     for topic in topics {
-        let plan = plan(client, options, topic, &committed)?.into_iter();
-        planned.extend(plan.map(|(index, offset)| (TopicPartition::new(topic, index), offset)));
+        moves.extend(plan(client, options, topic, &committed)?);
     }
-    if planned.is_empty() {
+    if moves.is_empty() {
         return Err(CommandError::failed(format!(
             "group {name} has no committed offsets; set some with --topic NAME --to earliest|latest|OFFSET"
         )));
@@ -92,6 +95,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
         ));
     }
     if options.execute {
+        let planned = Offsets::from_iter(moves.iter().map(|(key, it)| (key.clone(), it.after)));
         let outcome = if is_share {
             queues::reset(client, name, &planned)
         } else {
@@ -107,7 +111,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
             _ => failure.into(),
         })?;
     }
-    print_plan(name, &committed, &planned, options.execute, output)
+    print_plan(name, &moves, options.execute, output)
 }
 
 /// Whether the reset is that of a share group. Fails if the group has members.
@@ -129,37 +133,56 @@ fn is_share_group(
 
 fn print_plan(
     name: &str,
-    committed: &Offsets,
-    planned: &Offsets,
+    moves: &Moves,
     is_executed: bool,
     output: Output,
 ) -> Result<(), CommandError> {
-    let rows = (planned.iter()).map(|(it, after)| (&it.topic, it.index, committed.get(it), after));
+    let bound = |is_exact| if is_exact { "" } else { "at most " };
     match output {
         Output::Json => {
-            let rows = rows.map(|(topic, index, before, after)| {
-                json!({"topic": topic, "partition": index, "before": before, "after": after})
-            });
+            let rows = (moves.iter())
+                .map(|(key, it)| it.add_to(json!({"topic": key.topic, "partition": key.index})));
             let offsets = Value::from_iter(rows);
             return print_json(
                 &json!({"group": name, "executed": is_executed, "offsets": offsets}),
             );
         }
         Output::Terminal => {
-            let rows = rows.map(|(topic, index, before, after)| {
+            let rows = moves.iter().map(|(key, it)| {
                 [
-                    topic.clone(),
-                    index.to_string(),
-                    or_dash(before),
-                    after.to_string(),
+                    key.topic.clone(),
+                    key.index.to_string(),
+                    or_dash(it.before),
+                    it.after.to_string(),
+                    format!("{}{}", bound(it.is_exact), it.skipped),
+                    format!("{}{}", bound(it.is_exact), it.read_again),
                 ]
             });
-            print_table(["TOPIC", "PARTITION", "BEFORE", "AFTER"], rows)?;
+            let headings = [
+                "TOPIC",
+                "PARTITION",
+                "BEFORE",
+                "AFTER",
+                "SKIPPED",
+                "READ AGAIN",
+            ];
+            print_table(headings, rows)?;
         }
         Output::Piped => {
-            for (topic, index, before, after) in rows {
-                print_line(&format!("{topic}/{index}  {} -> {after}", or_dash(before)))?;
+            for (key, it) in moves {
+                print_line(&format!("{key}  {} -> {}", or_dash(it.before), it.after))?;
             }
+            // Scripts parse standard output.
+            let bound = bound(moves.values().all(|it| it.is_exact));
+            let sum = |count: fn(&Move) -> i64| {
+                let total = moves.values().map(count).fold(0, i64::saturating_add);
+                counted(total, "record", stderr())
+            };
+            report_error(&format!(
+                "the reset skips {bound}{}, and the group reads {bound}{} again",
+                sum(|it| it.skipped),
+                sum(|it| it.read_again)
+            ));
         }
     }
     if is_executed {
@@ -174,8 +197,8 @@ fn plan(
     client: &mut Client,
     options: &Reset,
     name: &str,
-    committed: &Offsets,
-) -> Result<BTreeMap<i32, i64>, ClientError> {
+    committed: &GroupProgress,
+) -> Result<Moves, ClientError> {
     let topic = describe_partitions(client, name, options.partition)?;
     // A coordinator that denies one of several topics still resets the others.
     if options.execute && is_denied(&topic, AclOperation::Read) {
@@ -186,15 +209,23 @@ fn plan(
             why,
         ));
     }
+    let starts = offsets(client, &topic, EARLIEST)?;
     let ends = offsets(client, &topic, LATEST)?;
-    if let Some(position) = options.to {
-        return position.offsets(client, &topic, &ends);
-    }
-    let starts = offsets(client, &topic, EARLIEST)?.into_iter();
-    let shifted = starts.filter_map(|(index, start)| {
-        let before = committed.get(&TopicPartition::new(name, index))?;
-        let after = before.saturating_add(options.shift?);
-        Some((index, after.min(*ends.get(&index)?).max(start)))
+    let found = options
+        .to
+        .map(|it| it.offsets(client, &topic, &ends))
+        .transpose()?;
+    let moves = starts.into_iter().filter_map(|(index, start)| {
+        let key = TopicPartition::new(name, index);
+        let log = start..*ends.get(&index)?;
+        let before = committed.get(&key);
+        let after = match &found {
+            Some(found) => *found.get(&index)?,
+            None => (before?.start.saturating_add(options.shift?))
+                .min(log.end)
+                .max(log.start),
+        };
+        Some((key, Move::new(before, after, &log)))
     });
-    Ok(shifted.collect())
+    Ok(moves.collect())
 }

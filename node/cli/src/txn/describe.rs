@@ -32,6 +32,7 @@ pub fn print(transaction: &DescribedTransaction, output: Output) -> Result<(), C
             "producer_id": transaction.producer_id,
             "producer_epoch": transaction.producer_epoch,
             "timeout_ms": transaction.timeout_ms,
+            "start_time_ms": Some(transaction.start_time_ms).filter(|it| *it >= 0),
             "age_ms": age_ms(transaction),
             "partitions": Value::from_iter(each),
         }));

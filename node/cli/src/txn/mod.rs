@@ -1,7 +1,7 @@
 //! `seedlog txn`: lists, describes and aborts transactions.
 
 pub mod describe;
-pub mod hanging;
+mod hanging;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
@@ -9,8 +9,9 @@ use seedlog_base::logging::escape;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::TopicPartition;
 use seedlog_client::error::ClientError;
+use seedlog_client::records::init_producer;
 use seedlog_client::routing::Client;
-use seedlog_client::transactions::{self, OPEN_STATES, Producer};
+use seedlog_client::transactions::{self, OPEN_STATES, abort_request};
 use seedlog_core::api::{DescribedTransaction, ListTransactionsRequest};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::json;
@@ -142,7 +143,13 @@ fn fence(client: &mut Client, typed: &str, output: Output) -> Result<(), Command
             found.state
         )));
     }
-    Producer::init(client, id, found.timeout_ms)?;
+    let subject = format!("transactional id {name}");
+    init_producer(client, abort_request(&found), &subject).map_err(|error| match error.code() {
+        ErrorCode::InvalidTxnState => CommandError::failed(format!(
+            "the transaction of {name} has just ended, so nothing was aborted"
+        )),
+        _ => error.into(),
+    })?;
     output.print_line(
         &format!("fenced the producer of {name}; what it had not committed is aborted"),
         json!({"fenced": id}),

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use seedlog_base::config::bootstrap_user::user_name;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::access::lockout::{Login, check_deletions};
+use seedlog_client::access::names::check_new_user;
 use seedlog_client::access::{alter_credentials, authorizer, mechanism_name, upsertion, users};
 use seedlog_client::error::ClientErrorKind;
 use seedlog_client::routing::Client;
@@ -138,6 +139,12 @@ fn delete(options: &Delete, target: &Target, output: Output) -> Result<(), Comma
 
 fn set(options: &Set, target: &Target, output: Output) -> Result<(), CommandError> {
     user_name(&options.name).map_err(CommandError::Failed)?;
+    // A user who has such a name already can still get a new password.
+    if let Err(why) = check_new_user(&options.name)
+        && users(&mut target.connect()?, Some(&options.name)).is_err()
+    {
+        return Err(CommandError::Failed(why));
+    }
     let password = password::read(options.password_file.as_deref())?;
     let hashes = options
         .mechanism

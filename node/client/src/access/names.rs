@@ -94,6 +94,17 @@ pub fn check_acls(acls: &[AclBinding], advice: Advice) -> Result<(), String> {
     })
 }
 
+/// Refuses a name for a new user that differs invisibly from the one that its owner will type.
+pub fn check_new_user(name: &str) -> Result<(), String> {
+    let is_invisible = |it: char| it.is_whitespace() || it.is_control() || it == '\u{feff}';
+    if name.trim_matches(is_invisible) == name {
+        return Ok(());
+    }
+    Err(format!(
+        "{name:?}: the name of a user cannot begin or end with a space or a control character"
+    ))
+}
+
 /// Refuses to set a quota for a user that is written as in an ACL. Such a quota can still be removed.
 pub fn check_quotas(changes: &QuotaChanges) -> Result<(), String> {
     let mut parts = changes.entity.iter();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_client::error::{check_response, first_error};
 use seedlog_client::groups::committed_in;
 use seedlog_client::position::Position;
+use seedlog_client::progress::{self, GroupProgress, Move};
 use seedlog_client::{queues, response};
 use seedlog_core::api::AclOperation::{Delete, Read};
 use seedlog_core::api::*;
@@ -13,7 +14,9 @@ use seedlog_net::consumer::{Consumer, Offsets, TopicPartition, all_offsets_reque
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::positions::{PARTITIONS_MAX, Positions, check_offsets, in_each, plan};
+use super::positions::{
+    PARTITIONS_MAX, Planned, Positions, check_offsets, check_preview, in_each, plan,
+};
 use super::requests::add_offset;
 use crate::client::{Client, permits};
 use crate::error::{ApiError, check, needs, needs_on_topic};
@@ -38,6 +41,7 @@ struct ResetBody {
     topic_name: Option<String>,
     partition_id: Option<Integer<i32>>,
     validate_only: Option<bool>,
+    preview_id: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -76,21 +80,47 @@ pub async fn delete(http: &mut HttpRequest) -> Result<Reply, ApiError> {
     Ok(reply::no_content())
 }
 
-/// Returns where each queue starts, or `None` if there is no such share group.
-async fn queue_starts(client: &Client, group: &String) -> Result<Option<Offsets>, ApiError> {
-    let described = client
-        .call_coordinator(group, queues::describe_request(vec![group.clone()]))
-        .await?;
-    if queues::is_of_other_type(first_error(&described)) {
-        return Ok(None);
+/// A group before its reset.
+struct Group {
+    is_share: bool,
+    has_members: bool,
+    progress: GroupProgress,
+}
+
+/// The members come before the offsets, because a member commits when it leaves.
+async fn describe(client: &Client, group: &String) -> Result<Group, ApiError> {
+    let call = async |request| client.call_coordinator(group, request).await;
+    let ids = || vec![group.clone()];
+    let described = call(queues::describe_request(ids())).await?;
+    if !queues::is_of_other_type(first_error(&described)) {
+        let shares = response!(ShareGroupDescribe, described).groups;
+        let response = call(queues::open_offsets_request(group)).await?;
+        let found = response!(DescribeShareGroupOffsets, response).groups.pop();
+        return Ok(Group {
+            is_share: true,
+            has_members: shares.iter().any(|it| !it.members.is_empty()),
+            progress: progress::of_queues(&queues::queues_in(&found.unwrap_or_default())?),
+        });
     }
-    let response = client
-        .call_coordinator(group, queues::queues_request([group], false))
-        .await?;
-    let found = response!(DescribeShareGroupOffsets, response).groups.pop();
-    Ok(Some(queues::starts(&queues::queues_in(
-        &found.unwrap_or_default(),
-    )?)))
+    let classic = Request::DescribeGroups(DescribeGroupsRequest {
+        groups: ids(),
+        ..Default::default()
+    });
+    let classic = response!(DescribeGroups, call(classic).await?).groups;
+    let consumer = Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
+        groups: ids(),
+        ..Default::default()
+    });
+    let consumer = response!(ConsumerGroupDescribe, call(consumer).await?).groups;
+    let found = response!(OffsetFetch, call(all_offsets_request([group])).await?)
+        .groups
+        .pop();
+    Ok(Group {
+        is_share: false,
+        has_members: classic.iter().any(|it| !it.members.is_empty())
+            || consumer.iter().any(|it| !it.members.is_empty()),
+        progress: progress::of_commits(&committed_in(&found.unwrap_or_default(), group)?),
+    })
 }
 
 async fn reset_queues(client: &Client, group: &str, starts: &Offsets) -> Result<(), ApiError> {
@@ -106,19 +136,11 @@ async fn reset_queues(client: &Client, group: &str, starts: &Offsets) -> Result<
     })
 }
 
-async fn committed(client: &Client, group: &String) -> Result<Offsets, ApiError> {
-    let response = client
-        .call_coordinator(group, all_offsets_request([group]))
-        .await?;
-    let found = response!(OffsetFetch, response).groups.pop();
-    Ok(committed_in(&found.unwrap_or_default(), group)?)
-}
-
 /// The new position of each partition, by topic. A shift skips the partitions without a committed offset.
 async fn positions(
     client: &Client,
     body: &ResetBody,
-    committed: &Offsets,
+    committed: &GroupProgress,
 ) -> Result<BTreeMap<String, Positions>, ApiError> {
     let mut all = BTreeMap::<_, Positions>::new();
     let only = body.partition_id.map(|Integer(it)| it);
@@ -147,7 +169,7 @@ async fn positions(
         if let Some(Integer(shift)) = body.shift {
             let shifted = positions.keys().filter_map(|&index| {
                 let before = committed.get(&TopicPartition::new(topic, index))?;
-                Some((index, Position::Offset(before.saturating_add(shift))))
+                Some((index, Position::Offset(before.start.saturating_add(shift))))
             });
             positions = shifted.collect();
         }
@@ -196,6 +218,43 @@ async fn check_reads_all(client: &Client, offsets: &Offsets) -> Result<(), ApiEr
     Ok(())
 }
 
+/// What a reset does in one partition.
+struct Step {
+    key: TopicPartition,
+    planned: Planned,
+    effect: Move,
+}
+
+async fn steps(
+    client: &Client,
+    body: &ResetBody,
+    progress: &GroupProgress,
+) -> Result<Vec<Step>, ApiError> {
+    let mut steps = Vec::new();
+    for (topic, positions) in positions(client, body, progress).await? {
+        let of_topic = plan(client, &topic, &positions).await;
+        let of_topic = of_topic.map_err(needs_on_topic(Read, &topic))?;
+        if body.shift.is_none() {
+            check_offsets(&topic, &positions, &of_topic)?;
+        }
+        steps.extend(of_topic.into_iter().map(|(index, planned)| {
+            let key = TopicPartition::new(&topic, index);
+            let log = planned.start..planned.end;
+            let effect = Move::new(progress.get(&key), planned.after, &log);
+            Step {
+                key,
+                planned,
+                effect,
+            }
+        }));
+    }
+    if steps.is_empty() {
+        let why = "the group has no committed offsets here; name a topic and a position";
+        return Err(ApiError::new(ApiError::WRONG_STATE, why));
+    }
+    Ok(steps)
+}
+
 pub async fn reset(http: &mut HttpRequest) -> Result<Reply, ApiError> {
     let body: ResetBody = http.read_json().await?;
     let given = [
@@ -208,51 +267,36 @@ pub async fn reset(http: &mut HttpRequest) -> Result<Reply, ApiError> {
             "give exactly one of to, shift and offsets",
         ));
     }
-    let (client, group) = (&http.client, &body.consumer_group_id);
-    let denied = needs(Read, AclResourceType::Group, group);
-    let (is_share, committed) = match queue_starts(client, group).await.map_err(&denied)? {
-        Some(starts) => (true, starts),
-        None => (false, committed(client, group).await.map_err(&denied)?),
-    };
+    let (client, id) = (&http.client, &body.consumer_group_id);
+    let group = describe(client, id).await;
+    let group = group.map_err(needs(Read, AclResourceType::Group, id))?;
     // Old clients may commit without a group id. Otherwise an empty one is an unset variable of a script.
-    if group.is_empty() && committed.is_empty() {
+    if id.is_empty() && group.progress.is_empty() {
         return Err(ApiError::invalid("consumer_group_id is empty"));
     }
-    let mut planned = Vec::new();
-    for (topic, positions) in positions(client, &body, &committed).await? {
-        let of_topic = plan(client, &topic, &positions).await;
-        let of_topic = of_topic.map_err(needs_on_topic(Read, &topic))?;
-        if body.shift.is_none() {
-            check_offsets(&topic, &positions, &of_topic)?;
-        }
-        planned.extend(
-            of_topic
-                .into_iter()
-                .map(|(index, it)| (TopicPartition::new(&topic, index), it)),
-        );
+    let is_applied = body.validate_only != Some(true);
+    if is_applied && group.has_members {
+        return Err(has_members(id));
     }
-    if planned.is_empty() {
-        let why = "the group has no committed offsets here; name a topic and a position";
-        return Err(ApiError::new(ApiError::WRONG_STATE, why));
-    }
-    if body.validate_only != Some(true) {
-        let offsets = Offsets::from_iter(planned.iter().map(|(key, it)| (key.clone(), it.after)));
+    let steps = steps(client, &body, &group.progress).await?;
+    let effects = (steps.iter()).map(|it| ((it.planned.topic_id, it.key.index), &it.effect));
+    let preview_id = check_preview(effects, body.preview_id.as_deref())?;
+    if is_applied {
+        let offsets = Offsets::from_iter(steps.iter().map(|it| (it.key.clone(), it.effect.after)));
         check_reads_all(client, &offsets).await?;
-        if is_share {
-            reset_queues(client, group, &offsets).await?;
+        if group.is_share {
+            reset_queues(client, id, &offsets).await?;
         } else {
-            commit(client, group, &offsets).await?;
+            commit(client, id, &offsets).await?;
         }
     }
-    let each = planned.iter().map(|(key, it)| {
-        json!({
-            "topic_name": key.topic,
-            "partition_id": key.index,
-            "before": committed.get(key),
-            "after": it.after,
-            "start": it.start,
-            "end": it.end,
-        })
+    let each = steps.iter().map(|it| {
+        it.effect.add_to(json!({
+            "topic_name": it.key.topic,
+            "partition_id": it.key.index,
+            "start": it.planned.start,
+            "end": it.planned.end,
+        }))
     });
-    http.json(&json!({"data": Value::from_iter(each)}))
+    http.json(&json!({"data": Value::from_iter(each), "preview_id": preview_id}))
 }

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::configs::Config;
-use super::positions::{PARTITIONS_MAX, Positions, check_offsets, in_each, plan};
+use super::positions::{PARTITIONS_MAX, Positions, check_offsets, check_preview, in_each, plan};
 use super::requests::{self, ITEMS_MAX, TIMEOUT_MS, add_offset, change, url};
 use crate::client::{permits, with_retries};
 use crate::error::{ApiError, needs_on_topic};
@@ -49,6 +49,7 @@ struct TrimBody {
     offsets: Option<List<Object<NewStart>, PARTITIONS_MAX>>,
     partition_id: Option<Integer<i32>>,
     validate_only: Option<bool>,
+    preview_id: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -269,6 +270,11 @@ async fn trim(http: &HttpRequest, name: &str, body: &TrimBody) -> Result<Reply, 
     check_trimmable(&topic).map_err(ApiError::invalid)?;
     let planned = plan(client, name, &positions).await?;
     check_offsets(name, &positions, &planned)?;
+    // Records that have arrived since the preview are kept, so the end does not matter.
+    let effects = planned
+        .iter()
+        .map(|(index, it)| (index, (it.topic_id, it.start..it.after)));
+    let preview_id = check_preview(effects, body.preview_id.as_deref())?;
     let after = planned
         .iter()
         .map(|(index, it)| (*index, it.after))
@@ -287,5 +293,5 @@ async fn trim(http: &HttpRequest, name: &str, body: &TrimBody) -> Result<Reply, 
     let each = planned.iter().map(|(index, it)| {
         json!({"partition_id": index, "before": it.start, "after": it.after, "end": it.end})
     });
-    http.json(&json!({"data": Value::from_iter(each)}))
+    http.json(&json!({"data": Value::from_iter(each), "preview_id": preview_id}))
 }

@@ -2,6 +2,7 @@
 
 use seedlog_base::config::bootstrap_user::{parse_password, user_name};
 use seedlog_client::access::lockout::{Login, check_deletions};
+use seedlog_client::access::names::check_new_user;
 use seedlog_client::access::{upsertion, user_json, users_in};
 use seedlog_client::response;
 use seedlog_core::api::AclOperation::{Alter, Describe};
@@ -87,8 +88,12 @@ pub async fn alter(http: &mut HttpRequest) -> Result<Reply, ApiError> {
     let password = password.map_err(|it| ApiError::invalid(it.to_string()))?;
     // Salting takes milliseconds, which a client without any right on the cluster must not be able to spend.
     let is_known = describe(http, Some(&name)).await;
-    if let Some(denied) = is_known.err().filter(|it| it.code == ApiError::FORBIDDEN) {
-        return Err(needs_on_cluster(Alter)(denied));
+    match is_known {
+        Err(denied) if denied.code == ApiError::FORBIDDEN => {
+            return Err(needs_on_cluster(Alter)(denied));
+        }
+        Err(_) => check_new_user(&name).map_err(ApiError::invalid)?,
+        Ok(_) => {}
     }
     let salt = move |hash| upsertion(&body.name, &password, hash, *ITERATIONS.start());
     let salted = workers::run(usize::MAX, move || ScramHash::ALL.map(salt)).await;

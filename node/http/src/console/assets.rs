@@ -15,7 +15,7 @@ macro_rules! files {
 const FILES: &[(&str, &str)] = files!(
     "icon.svg" "index.html" "base.css" "data.css" "narrow.css"
     "access-actions.js" "access.js" "api.js" "broker.js" "bytes.js" "chart.js" "cluster.js" "configs.js"
-    "dialog.js" "dom.js" "group-actions.js" "group.js" "groups.js" "health.js" "history.js" "login.js" "main.js"
+    "dialog.js" "diff.js" "dom.js" "group-actions.js" "group.js" "groups.js" "health.js" "history.js" "login.js" "main.js"
     "map.js" "partition.js" "poll.js" "record-list.js" "records.js" "schemas.js" "send.js" "table.js" "tail.js" "text.js"
     "topic-actions.js" "topic.js" "topics.js" "transactions.js" "value.js" "widgets.js"
 );

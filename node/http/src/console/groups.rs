@@ -1,27 +1,32 @@
 //! The list of groups, and one group with its members, its lag and what holds up its rebalance.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use seedlog_client::cluster::{Partitions, TopicPartition};
-use seedlog_client::groups::{Described, committed_in, lag};
+use seedlog_client::groups::{Described, committed_in};
+use seedlog_client::progress::{self, GroupProgress, Progress};
 use seedlog_client::queues::{self, Queues};
 use seedlog_client::response;
-use seedlog_client::topics::{Isolation, LATEST};
+use seedlog_client::topics::{EARLIEST, Isolation, LATEST};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
-use seedlog_net::consumer::{Offsets, all_offsets_request};
+use seedlog_net::consumer::all_offsets_request;
 use serde_json::{Value, json};
 
 use super::survey::{DESCRIBED_MAX, Survey, ask, matches, offset_json};
 use crate::error::{ApiError, check};
 
+/// The offsets that each partition has.
+type Logs = BTreeMap<TopicPartition, Range<i64>>;
+
 struct Group {
     described: Described,
     coordinator: NodeId,
-    /// `None` if the coordinator has not returned the committed offsets. See [`queues::done`] for a share group.
-    committed: Option<Offsets>,
+    /// `None` if the coordinator has not returned the committed offsets.
+    committed: Option<GroupProgress>,
     queues: Queues,
 }
 
@@ -47,15 +52,15 @@ impl Group {
         !self.partitions().is_empty()
     }
 
-    /// The lag of all partitions with a committed offset, if there are any and all their ends are known.
-    fn lag(&self, ends: &Offsets) -> Option<i64> {
+    /// The sum over all partitions with a committed offset, if there are any and all their logs are known.
+    fn sum(&self, logs: &Logs, count: fn(&Progress, &Range<i64>) -> i64) -> Option<i64> {
         let committed = self.committed.as_ref().filter(|it| !it.is_empty())?;
-        committed.iter().try_fold(0i64, |sum, (key, offset)| {
-            Some(sum.saturating_add(lag(*offset, *ends.get(key)?)))
+        committed.iter().try_fold(0i64, |sum, (key, progress)| {
+            Some(sum.saturating_add(count(progress, logs.get(key)?)))
         })
     }
 
-    fn summary(&self, ends: &Offsets) -> Value {
+    fn summary(&self, logs: &Logs) -> Value {
         json!({
             "id": self.described.id,
             "protocol": self.described.protocol,
@@ -63,7 +68,8 @@ impl Group {
             "coordinator": self.coordinator.0,
             "member_count": self.described.members.len(),
             "topics": BTreeSet::from_iter(self.partitions().iter().map(|it| &it.topic)),
-            "lag": self.lag(ends),
+            "lag": self.sum(logs, Progress::pending_in),
+            "deleted": self.sum(logs, Progress::deleted),
         })
     }
 }
@@ -141,7 +147,7 @@ async fn share_groups(
         let all = own
             .and_then(|it| survey.note("offsets", queues::queues_in(it).map_err(ApiError::from)));
         Group {
-            committed: all.as_ref().map(queues::progress),
+            committed: all.as_ref().map(progress::of_queues),
             queues: all.unwrap_or_default(),
             coordinator: node,
             described: described.into(),
@@ -165,7 +171,7 @@ async fn with_offsets(
     let groups = found.into_iter().map(|described| {
         let committed = fetched
             .get(&described.id)
-            .map(|it| committed_in(it, &described.id));
+            .map(|it| committed_in(it, &described.id).map(|it| progress::of_commits(&it)));
         Group {
             committed: committed.and_then(|it| survey.note("offsets", it.map_err(ApiError::from))),
             queues: Queues::new(),
@@ -176,13 +182,17 @@ async fn with_offsets(
     Ok(groups.collect())
 }
 
-/// The end offsets of the groups' partitions. Call it after [`describe`], so that no commit appears past the end.
-async fn ends(survey: &Survey<'_>, groups: &[Group], mut all: Partitions) -> Offsets {
+/// The logs of the groups' partitions. Call it after [`describe`], so that no commit appears past the end.
+async fn logs(survey: &Survey<'_>, groups: &[Group], mut all: Partitions) -> Logs {
     let used = BTreeSet::from_iter(groups.iter().flat_map(Group::partitions));
     all.retain(|key, _| used.contains(key));
-    survey
-        .offsets(&all, LATEST, Isolation::ReadUncommitted)
-        .await
+    let at = |timestamp| survey.offsets(&all, timestamp, Isolation::ReadUncommitted);
+    let (starts, ends) = tokio::join!(at(EARLIEST), at(LATEST));
+    let each = starts.into_iter().filter_map(|(key, start)| {
+        let log = start..*ends.get(&key)?;
+        Some((key, log))
+    });
+    each.collect()
 }
 
 /// Lists all groups if `topic` is empty. Otherwise it lists the groups of that topic, with their lag in it.
@@ -218,8 +228,8 @@ pub async fn list(survey: &Survey<'_>, filter: &str, topic: &str) -> Result<Valu
             Err(ApiError::unavailable(format!("{key} has no leader"))),
         );
     }
-    let ends = ends(survey, &groups, all).await;
-    let groups = Value::from_iter(groups.iter().map(|it| it.summary(&ends)));
+    let logs = logs(survey, &groups, all).await;
+    let groups = Value::from_iter(groups.iter().map(|it| it.summary(&logs)));
     Ok(json!({"groups": groups, "left_out": left_out}))
 }
 
@@ -254,7 +264,7 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
             error.unwrap_or_else(|| ApiError::new(404, format!("group {id} does not exist")))
         );
     };
-    let ends = ends(survey, &groups, survey.partitions(None).await?).await;
+    let logs = logs(survey, &groups, survey.partitions(None).await?).await;
     let members = &group.described.members;
     let mut owners = BTreeMap::<_, Vec<_>>::new();
     for (nth, member) in members.iter().enumerate() {
@@ -265,23 +275,22 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
     }
     let partitions = group.partitions().into_iter().map(|key| {
         let committed = group.committed.as_ref().and_then(|it| it.get(key));
-        let end = ends.get(key);
+        let log = logs.get(key);
         json!({
             "topic": key.topic,
             "index": key.index,
-            "committed": offset_json(committed),
-            "end": offset_json(end),
-            "lag": committed.zip(end).map(|(committed, end)| lag(*committed, *end)),
+            "committed": offset_json(committed.map(|it| &it.start)),
+            "end": offset_json(log.map(|it| &it.end)),
+            "lag": committed.zip(log).map(|(progress, log)| progress.pending_in(log)),
             "owner": owners.get(key).and_then(|it| it.last()),
             "owners": owners.get(key).unwrap_or(&Vec::new()),
-            "start": offset_json(group.queues.get(key).map(|it| &it.start_offset)),
             "open": group.queues.get(key).map(|it| it.open),
         })
     });
     let members = members.iter().map(|it| {
         json!({"id": it.id, "client": it.client, "host": it.host, "is_behind": it.is_behind, "why": it.why})
     });
-    let mut object = group.summary(&ends);
+    let mut object = group.summary(&logs);
     object["members"] = members.collect();
     object["partitions"] = partitions.collect();
     if group.described.protocol == queues::SHARE {

@@ -1,15 +1,14 @@
 //! Why a partition is held back: the status of each replica, and the oldest open transaction.
 
 use seedlog_client::cluster::{ReplicaStatus, TopicPartition, replica_status_in, status_request};
-use seedlog_client::topics::topic_ref;
-use seedlog_client::transactions::open_producers;
+use seedlog_client::response;
+use seedlog_client::transactions::{open_producers, producers_request};
 use seedlog_client::trouble::without_leader;
-use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use serde_json::{Value, json};
 
 use super::map::{partition_json, troubles};
-use super::survey::{Survey, ask, join_all, node_ids, offset_json};
+use super::survey::{Survey, join_all, node_ids, offset_json};
 use super::transactions;
 use crate::error::ApiError;
 
@@ -22,12 +21,9 @@ async fn oldest_transaction(
     if leader == NodeId::NONE {
         return Ok(Value::Null);
     }
-    let topics = vec![TopicIndexes::new(topic_ref(&key.topic), vec![key.index])];
-    let response = ask!(
-        survey,
-        leader,
+    let response = response!(
         DescribeProducers,
-        DescribeProducersRequest { topics }
+        survey.ask(leader, producers_request([key])).await?
     );
     let Some(oldest) = open_producers(response, key)?.first().copied() else {
         return Ok(Value::Null);

@@ -5,14 +5,14 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, poll_fn};
+use std::ops::Range;
 use std::task::Poll;
 use std::time::Duration;
 
 use seedlog_client::cluster::{CHUNK_SIZE, Disk, Partitions, TopicPartition, add_page};
 use seedlog_client::error::{ClientError, ClientErrorKind};
-use seedlog_client::mirrors::{mark_in, marks_request};
 use seedlog_client::response;
-use seedlog_client::topics::Isolation;
+use seedlog_client::topics::{Isolation, LATEST};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
@@ -200,21 +200,40 @@ impl Survey<'_> {
         self.internal_topics.borrow().contains(topic)
     }
 
-    /// What each mirror topic copies, among those that [`Survey::partitions`] has described.
-    pub async fn mirrors(&self) -> BTreeMap<String, String> {
+    /// These configs of each topic that [`Survey::partitions`] has described.
+    pub async fn topic_configs(&self, keys: &[&str]) -> BTreeMap<String, Vec<DescribedConfig>> {
         let names = Vec::from_iter(self.configured_topics.borrow().iter().cloned());
-        let mut marks = BTreeMap::new();
+        let mut all = BTreeMap::new();
         for some in names.chunks(CHUNK_SIZE) {
-            let response = self.ask(self.node(), marks_request(some)).await;
+            let resources = some.iter().map(|it| ConfigQuery {
+                resource_type: RESOURCE_TOPIC,
+                resource_name: it.clone(),
+                keys: Some(keys.iter().map(|it| it.to_string()).collect()),
+            });
+            let request = Request::DescribeConfigs(DescribeConfigsRequest {
+                resources: resources.collect(),
+                ..Default::default()
+            });
+            let response = self.ask(self.node(), request).await;
             let Some(Response::DescribeConfigs(response)) = self.note("configs", response) else {
                 break;
             };
-            let each = response.results.into_iter();
-            marks.extend(
-                each.filter_map(|it| Some((it.resource_name, mark_in(&it.configs)?.to_string()))),
-            );
+            all.extend((response.results.into_iter()).map(|it| (it.resource_name, it.configs)));
         }
-        marks
+        all
+    }
+
+    /// Each partition's last stable offset and its end. The former is lower only if a transaction is open.
+    pub async fn stable_to_end(&self, all: &Partitions) -> BTreeMap<TopicPartition, Range<i64>> {
+        let ends = self.offsets(all, LATEST, Isolation::ReadUncommitted).await;
+        let mut known = all.clone();
+        known.retain(|key, _| ends.contains_key(key));
+        let stable = self.offsets(&known, LATEST, Isolation::ReadCommitted).await;
+        let each = ends.into_iter().filter_map(|(key, end)| {
+            let stable = end.min(*stable.get(&key)?);
+            Some((key, stable..end))
+        });
+        each.collect()
     }
 
     /// Each partition's offset at `EARLIEST` or `LATEST`, if its leader tells it.

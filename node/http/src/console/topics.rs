@@ -4,18 +4,31 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::archives::TopicArchive;
 use seedlog_client::cluster::{Disk, TopicPartition};
+use seedlog_client::mirrors::mark_in;
 use seedlog_client::queues::is_share_config;
-use seedlog_client::topics::Isolation::{ReadCommitted, ReadUncommitted};
+use seedlog_client::topics::Isolation::ReadUncommitted;
 use seedlog_client::topics::{
     EARLIEST, LATEST, config_source, configs_in, configs_request, topic_ref,
 };
+use seedlog_client::trouble;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::{ARCHIVE_ADOPTING, ARCHIVE_NAME, ARCHIVE_PARTITIONS, MIRROR_SOURCE};
 use serde_json::{Value, json};
 
 use super::map::{partition_json, troubles};
 use super::survey::{Survey, offset_json};
 use crate::error::ApiError;
+
+const MIN_ISR: &str = "min.insync.replicas";
+/// The configs that describe a topic's state. A broker tells most of them only to a client that names them.
+const STATE_CONFIGS: [&str; 5] = [
+    MIN_ISR,
+    MIRROR_SOURCE,
+    ARCHIVE_NAME,
+    ARCHIVE_PARTITIONS,
+    ARCHIVE_ADOPTING,
+];
 
 /// The size of a partition's largest replica.
 fn size(disks: &BTreeMap<NodeId, Disk>, key: &TopicPartition) -> Option<u64> {
@@ -28,11 +41,11 @@ fn size(disks: &BTreeMap<NodeId, Disk>, key: &TopicPartition) -> Option<u64> {
 
 pub async fn list(survey: &Survey<'_>) -> Result<Value, ApiError> {
     let all = survey.partitions(None).await?;
-    let (starts, ends, disks, mirrors) = tokio::join!(
+    let (starts, ends, disks, states) = tokio::join!(
         survey.offsets(&all, EARLIEST, ReadUncommitted),
         survey.offsets(&all, LATEST, ReadUncommitted),
         survey.disks(None),
-        survey.mirrors(),
+        survey.topic_configs(&STATE_CONFIGS),
     );
     let all = Vec::from_iter(&all);
     let topics = all
@@ -45,19 +58,26 @@ pub async fn list(survey: &Survey<'_>) -> Result<Value, ApiError> {
                     .map(|it| offsets.get(it.0).map(|it| i128::from(*it)));
                 each.sum::<Option<i128>>().map(|it| it.to_string())
             };
-            let count = |applies: fn(&DescribedPartition) -> bool| {
-                partitions.iter().filter(|it| applies(it.1)).count()
-            };
             let (first, partition) = partitions[0];
+            let state = states.get(&first.topic).map_or(&[][..], Vec::as_slice);
+            let archive = TopicArchive::of(state);
+            let min_isr = state.iter().find(|it| it.name == MIN_ISR).and_then(|it| it.value.as_ref());
+            let mut troubles = BTreeMap::<_, usize>::new();
+            for (key, it) in partitions {
+                let is_adopting = archive.as_ref().is_some_and(|it| it.adopting.contains(&key.index));
+                if let Some(kind) = trouble::kind(it, min_isr, None, false, is_adopting) {
+                    *troubles.entry(kind).or_default() += 1;
+                }
+            }
             json!({
                 "name": first.topic,
                 "is_internal": survey.is_internal(&first.topic),
-                "mirror_of": mirrors.get(&first.topic),
+                "mirror_of": mark_in(state).map(|it| it.to_string()),
                 "partitions": partitions.len(),
                 "replicas": partition.replicas.len(),
                 "brokers": BTreeSet::from_iter(partitions.iter().flat_map(|(_, it)| &it.replicas).map(|it| it.0)),
-                "offline": count(|it| it.leader == NodeId::NONE),
-                "out_of_sync": count(|it| it.isr.len() < it.replicas.len()),
+                "troubles": troubles,
+                "archived_bytes": archive.as_ref().map(TopicArchive::bytes),
                 "start": sum(&starts),
                 "end": sum(&ends),
                 "bytes": partitions.iter().map(|it| size(&disks, it.0)).sum::<Option<u64>>(),
@@ -92,38 +112,24 @@ pub async fn configs(
     Ok(shown.map(config_json).collect())
 }
 
-async fn archive(survey: &Survey<'_>, name: &str) -> Result<Option<TopicArchive>, ApiError> {
-    let response = survey
-        .ask(survey.node(), TopicArchive::request(name))
-        .await?;
-    Ok(TopicArchive::of(&configs_in(response, name)?))
-}
-
 pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
     let all = survey.partitions(Some(name)).await?;
     let sizes = SizeQuery::new(topic_ref(name), all.keys().map(|it| it.index).collect());
-    // The last stable offsets come second, so that one is behind its end only if a transaction is open.
-    let ends_and_stable = async {
-        let ends = survey.offsets(&all, LATEST, ReadUncommitted).await;
-        let mut known = all.clone();
-        known.retain(|key, _| ends.contains_key(key));
-        (ends, survey.offsets(&known, LATEST, ReadCommitted).await)
-    };
-    let (starts, (ends, stable), disks, troubles, configs, archive, mirrors) = tokio::join!(
+    let (starts, held, disks, troubles, configs, states) = tokio::join!(
         survey.offsets(&all, EARLIEST, ReadUncommitted),
-        ends_and_stable,
+        survey.stable_to_end(&all),
         survey.disks(Some(vec![sizes])),
         troubles(survey, &all),
         configs(survey, RESOURCE_TOPIC, name),
-        archive(survey, name),
-        survey.mirrors(),
+        survey.topic_configs(&STATE_CONFIGS),
     );
-    let archive = survey.note("configs", archive).flatten();
+    let state = states.get(name).map_or(&[][..], Vec::as_slice);
+    let archive = TopicArchive::of(state);
     let partitions = all.iter().map(|(key, it)| {
         let mut object = partition_json(it, troubles.get(key).copied());
         object["start"] = offset_json(starts.get(key));
-        object["stable"] = offset_json(stable.get(key).min(ends.get(key)));
-        object["end"] = offset_json(ends.get(key));
+        object["stable"] = offset_json(held.get(key).map(|it| &it.start));
+        object["end"] = offset_json(held.get(key).map(|it| &it.end));
         object["bytes"] = size(&disks, key).into();
         if let Some((end, bytes)) = archive
             .as_ref()
@@ -136,7 +142,8 @@ pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
     });
     Ok(json!({
         "is_internal": survey.is_internal(name),
-        "mirror_of": mirrors.get(name),
+        "id": survey.client.brokers.leaders(name).await.ok().map(|it| it.topic_id.to_base64()),
+        "mirror_of": mark_in(state).map(|it| it.to_string()),
         "partitions": Value::from_iter(partitions),
         "archive": archive.as_ref().map(|it| json!({"name": it.name, "bytes": it.bytes()})),
         "configs": survey.note("configs", configs),

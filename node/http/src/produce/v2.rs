@@ -87,11 +87,11 @@ fn key(body: &Bytes, options: Options, raw: &RawValue) -> Result<Bytes, ApiError
     })
 }
 
-/// `format=text` spares the users of `curl --json` a content type. A format without schemas is ignored otherwise.
+/// `format=text` and `format=binary` spare the users of `curl --json` a content type.
 fn body_format(http: &HttpRequest) -> Result<Format, ApiError> {
     Ok(
         match (http.content_format()?, http.parameter("format", "")) {
-            (Format::Json, Ok(Some(Format::Text))) => Format::Text,
+            (Format::Json, Ok(Some(named @ (Format::Text | Format::Binary)))) => named,
             (Format::Json, Ok(Some(named)))
                 if named.style().is_some() && http.registry.is_some() =>
             {

@@ -92,10 +92,11 @@ impl RecordDecoder {
         if ids.is_empty() {
             return Ok(workers::run(usize::MAX, || read(None)).await);
         }
-        let decoder = Decoder::new(
+        let mut decoder = Decoder::new(
             self.style,
             self.registry.schemas(Vec::from_iter(ids)).await?,
         );
+        decoder.max_id = self.registry.state().max_id();
         Ok(self
             .registry
             .with_records(|runner| read(Some(Decoding { decoder, runner })))

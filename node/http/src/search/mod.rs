@@ -203,11 +203,15 @@ pub async fn stream(mut http: HttpRequest, name: &str) -> Result<Reply, ApiError
     let mut scan = Scan::new(&http, query, topic.id, ranges)?;
     // The first page comes before the status, so that an early error gets its own.
     let first = scan.next_page().await?;
-    let (sender, reply) = reply::stream("application/x-ndjson");
+    let (sender, reply) = reply::download("application/x-ndjson");
     spawn_local(async move {
-        if let Err(error) = send_pages(&http, scan, first, left, &sender).await {
-            let _ = sender.send(format!("{}\n", error.to_json()).into()).await;
-        }
+        let last = match send_pages(&http, scan, first, left, &sender).await {
+            Ok(()) => Bytes::new(),
+            Err(error) => format!("{}\n", error.to_json()).into(),
+        };
+        let _ = sender.send(last).await;
+        // An error's line goes out before the connection breaks off.
+        let _ = sender.reserve().await;
         drop(permit);
     });
     Ok(reply)

@@ -213,7 +213,8 @@ fn a_preview_changes_nothing_and_an_abort_fences_its_producer() {
     client(&broker, &words("consume t -g g -n 3"));
     for (validate_only, next) in [(true, "committed=3"), (false, "committed=1")] {
         let body = json!({"consumer_group_id": "g", "shift": -2, "validate_only": validate_only});
-        let planned = json!([{"topic_name": "t", "partition_id": 0, "before": 3, "after": 1, "start": 0, "end": 4}]);
+        let planned = json!([{"topic_name": "t", "partition_id": 0, "before": 3, "after": 1, "start": 0, "end": 4,
+            "skipped": 0, "read_again": 2, "is_exact": true}]);
         assert_eq!(
             ask(web, "POST consumer-groups:reset", &body).ok()["data"],
             planned
@@ -231,7 +232,12 @@ fn a_preview_changes_nothing_and_an_abort_fences_its_producer() {
 
     let mut import = open_import(&broker, "e\n");
     until(
-        || client(&broker, &words("consume t --until-end")),
+        || {
+            client(
+                &broker,
+                &words("consume t --until-end --isolation read_uncommitted"),
+            )
+        },
         |it| it.ends_with("e\n"),
     );
     let abort = || {
@@ -284,9 +290,11 @@ fn a_console_token_ends_with_a_logout_and_with_its_user() {
     first.get("/topics").fails(40101, "has ended");
     second.get("/topics").ok();
     run("user delete ann");
-    until(
-        || second.get("/topics").status.to_string(),
-        |it| it == "401",
+    // Not even the first refusal speaks of a wrong password, which the viewer has never typed.
+    let refusal = until(
+        || second.get("/topics").body.to_string(),
+        |it| it.contains("40101"),
     );
+    assert!(refusal.contains("the login has ended"), "{refusal}");
     second.get("/topics").fails(40101, "has ended");
 }

@@ -1,11 +1,12 @@
 //! Tests of the HTTP API.
 
 mod access;
-mod admin;
+pub mod admin;
 mod confluent;
 mod consumers;
 mod dead_letters;
 mod forms;
+mod previews;
 mod produce;
 mod queues;
 mod registry;

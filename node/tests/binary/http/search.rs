@@ -1,5 +1,7 @@
 //! Tests of the routes that read and search a whole topic.
 
+use std::io::{BufReader, Read, Write};
+
 use serde_json::{Value, json};
 
 use super::tail::Tail;
@@ -128,6 +130,32 @@ fn a_filter_compares_times_and_refuses_a_record_that_it_cannot_test() {
         let path = format!("/topics/t/{route}filter=n+%3E+0");
         webs[0].get(&path).fails(42206, "format=decoded");
     }
+}
+
+#[test]
+fn an_export_that_fails_lacks_its_last_chunk() {
+    let site = Site::new("http-broken-export");
+    let (broker, webs) = brokers(&site, 1, "");
+    // No socket's buffers hold this much, so the export waits for its reader.
+    let lines = format!("{}\n", "x".repeat(100_000)).repeat(400);
+    client_with(&broker, &words("produce t"), lines.as_bytes());
+    let export = |query: &str, meanwhile: &str| {
+        let mut stream = webs[0].connect();
+        let head = "HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+        write!(stream, "GET /topics/t/records{query} {head}").expect("sent");
+        let mut reader = BufReader::new(stream);
+        assert_eq!(read_head(&mut reader).0, 200);
+        client(&broker, &words(meanwhile));
+        let mut body = String::new();
+        reader.read_to_string(&mut body).expect("read");
+        body.split_off(body.len() - 200)
+    };
+    assert!(export("?max_records=2", "topic ls").ends_with("\r\n0\r\n\r\n"));
+    let end = export("", "topic rm t");
+    assert!(
+        end.contains("error_code") && !end.ends_with("\r\n0\r\n\r\n"),
+        "{end}"
+    );
 }
 
 #[test]

@@ -1,9 +1,11 @@
 // The dialogs that edit users, ACLs and quotas, and the one that checks a right.
 
-import {admin, adminQuery, openDialog} from './dialog.js'
-import {focusSoon, h} from './dom.js'
+import {basic, logIn, session} from './api.js'
+import {admin, adminQuery, openDialog, showWarnings} from './dialog.js'
+import {h} from './dom.js'
+import {cluster} from './health.js'
 import {capital} from './text.js'
-import {input, notice, row, select} from './widgets.js'
+import {checkbox, input, notice, row, select} from './widgets.js'
 
 const REQUIRED = {required: true}
 const CONFIGS = ['DESCRIBE_CONFIGS', 'ALTER_CONFIGS']
@@ -39,25 +41,30 @@ export function setUser(name) {
 	openDialog({
 		title: name ? `Change the password of ${name}` : 'Add a user',
 		button: 'Save',
+		isCurrent: ({users}) => !name || users?.some(it => it.name === name),
 		content: () => [
 			!name && input('Name', form, 'name', REQUIRED),
 			row(input('Password', form, 'password', secret), input('Repeat it', form, 'again', secret)),
 		],
 		async run() {
 			if (form.password !== form.again) throw {message: 'the two passwords differ'}
+			if (!name && form.name.includes(':')) throw {message: 'a name with a colon cannot log in over HTTP'}
 			if (!name && (await adminQuery('users')).data.some(it => it.name === form.name)) throw {message: 'this user exists already'}
 			await admin('users:alter', {name: form.name, password: form.password})
+			// The token ends with the former password. If this fails, the viewer gets the login form.
+			if (session.hasLogin && cluster.data?.principal === `User:${name}`) await logIn(basic(name, form.password)).catch(() => {})
 			return `Set the password of ${form.name}`
 		},
 	})
 }
 
 /** A dialog that deletes one thing, once the viewer has typed `confirm`. */
-const deletion = (what, confirm, text, remove, fields) =>
+const deletion = (what, confirm, text, remove, {fields, isCurrent} = {}) =>
 	openDialog({
 		title: `Delete ${what}`,
 		button: 'Delete',
 		confirm,
+		isCurrent,
 		content: () => [h('p.name', text), fields?.()],
 		run: () => remove().then(() => `Deleted ${what}`),
 	})
@@ -69,8 +76,8 @@ export function deleteUser(name) {
 			form.isLastLogin ||= error.status === 409
 			throw error
 		})
-	const fields = () => form.isLastLogin && input('Force the deletion', form, 'force', {type: 'checkbox'})
-	deletion(`user ${name}`, name, 'Its connections will be closed. Its ACLs and quotas stay.', remove, fields)
+	const fields = () => form.isLastLogin && checkbox('Force the deletion', form, 'force')
+	deletion(`user ${name}`, name, 'Its connections will be closed. Its ACLs and quotas stay.', remove, {fields})
 }
 
 export function deleteAcl({resource, pattern, name, ...rest}) {
@@ -78,12 +85,12 @@ export function deleteAcl({resource, pattern, name, ...rest}) {
 	deletion('the ACL', acl.principal, aclText(acl), () => adminQuery('acls', acl, 'DELETE'))
 }
 
-export const deleteQuota = ({entity, name}) =>
-	deletion('the quota', name, `${name} of ${entityText(entity)}`, () => admin('quotas:alter', {entity, data: [{name, value: null}]}))
+const hasQuota = quota => now => now.quotas?.some(it => JSON.stringify(it) === JSON.stringify(quota))
 
-function showWarnings(warnings) {
-	openDialog({title: 'The ACLs are added, but may never match', content: () => warnings.map(it => notice('warn', it))})
-	focusSoon('dialog button')
+export function deleteQuota(quota) {
+	const {entity, name} = quota
+	const remove = () => admin('quotas:alter', {entity, data: [{name, value: null}]})
+	deletion('the quota', name, `${name} of ${entityText(entity)}`, remove, {isCurrent: hasQuota(quota)})
 }
 
 export function addAcls() {
@@ -102,7 +109,7 @@ export function addAcls() {
 			h(
 				'fieldset',
 				h('legend', 'Operations'),
-				operations().map(it => input(inWords(it), form, it, {type: 'checkbox', key: it})),
+				operations().map(it => checkbox(inWords(it), form, it)),
 			),
 		],
 		async run() {
@@ -112,7 +119,7 @@ export function addAcls() {
 			const data = operations().flatMap(operation => (form[operation] ? {...acl, operation} : []))
 			if (!data.length) throw {message: 'choose an operation'}
 			const warnings = (await admin('acls:batch', {data}))?.warnings
-			if (warnings) showWarnings(warnings)
+			if (warnings) showWarnings('The ACLs are added, but may never match', warnings)
 			return `Added the ACLs of ${acl.principal}`
 		},
 	})
@@ -126,6 +133,7 @@ export function setQuota(quota) {
 	openDialog({
 		title: quota ? `Change ${quota.name} of ${entityText(quota.entity)}` : 'Add a quota',
 		button: 'Save',
+		isCurrent: quota && hasQuota(quota),
 		content: () => [
 			!quota && [
 				select('Quota', form, 'name', choices(QUOTAS)),

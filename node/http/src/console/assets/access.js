@@ -2,12 +2,12 @@
 
 import * as dialogs from './access-actions.js'
 import {action} from './dialog.js'
-import {act, h} from './dom.js'
+import {h} from './dom.js'
 import {cluster} from './health.js'
 import {Poll} from './poll.js'
 import {MINOR, numbers, table, words} from './table.js'
 import {UNKNOWN, capital, contains, size, whole} from './text.js'
-import {badge, card, empty, failure, filterBox, gaps, heading, loaded, muted, some, stats} from './widgets.js'
+import {badge, button, card, empty, failure, filterBox, gaps, heading, inAddress, loaded, muted, some, stats} from './widgets.js'
 
 const NAME = {class: 'name'}
 const entity = quota => dialogs.entityText(quota.entity)
@@ -26,13 +26,13 @@ const PARTS = {
 		'ACLs',
 		'seedlog acl add',
 		[
-			words('Principal', it => it.principal, NAME),
-			words('Permission', it => it.permission, {
+			words('Principal', 'principal', NAME),
+			words('Permission', 'permission', {
 				cell: it => badge(it.permission === 'ALLOW' ? 'good' : 'bad', capital(it.permission.toLowerCase())),
 			}),
 			words('Operation', it => dialogs.inWords(it.operation)),
 			words('Resource', it => `${it.resource} ${it.name}`, {cell: resource}),
-			words('Host', it => it.host, MINOR),
+			words('Host', 'host', MINOR),
 			buttons(it => action('Delete', () => dialogs.deleteAcl(it), `Delete the ACL of ${it.principal} on ${it.name}`)),
 		],
 		['Add ACLs', dialogs.addAcls],
@@ -41,7 +41,7 @@ const PARTS = {
 		'Users',
 		'seedlog user set',
 		[
-			words('User', it => it.name, NAME),
+			words('User', 'name', NAME),
 			{
 				title: 'Mechanisms',
 				isMinor: true,
@@ -63,8 +63,8 @@ const PARTS = {
 		'seedlog quota set',
 		[
 			words('Applies to', entity, NAME),
-			words('Quota', it => it.name, {class: 'mono name'}),
-			numbers('Limit', it => it.value, String, {cell: it => (it.name.endsWith('byte_rate') ? `${size(it.value)}/s` : it.value)}),
+			words('Quota', 'name', {class: 'mono name'}),
+			numbers('Limit', 'value', String, {cell: it => (it.name.endsWith('byte_rate') ? `${size(it.value)}/s` : it.value)}),
 			buttons(it => [
 				action('Edit', () => dialogs.setQuota(it), `Edit ${it.name} of ${entity(it)}`),
 				action('Delete', () => dialogs.deleteQuota(it), `Delete ${it.name} of ${entity(it)}`),
@@ -75,7 +75,7 @@ const PARTS = {
 }
 
 export function accessPage() {
-	const state = {filter: '', acls: {sort: 'Principal'}, users: {}, quotas: {}}
+	const state = inAddress({acls: {sort: 'Principal'}, users: {}, quotas: {}})
 	const poll = new Poll('access', {everyMs: 5000})
 	const refilter = () => Object.keys(PARTS).forEach(name => (state[name].page = 0))
 	const part = (data, name) => {
@@ -121,7 +121,7 @@ export function accessPage() {
 		title: 'Access',
 		poll,
 		view: () => [
-			heading('Access', {tools: [h('button', {onclick: act(dialogs.checkRight)}, 'Check a right'), filterBox(state, 'Filter', refilter)]}),
+			heading('Access', {tools: [button('Check a right', dialogs.checkRight), filterBox(state, 'Filter', refilter)]}),
 			loaded(poll, content),
 		],
 	}

@@ -1,5 +1,6 @@
 // Calls the broker. A password is sent once, for a token. The tab's storage keeps that token across a reload.
 
+import {encode} from './bytes.js'
 import {redraw} from './dom.js'
 
 /** This exceeds the time for which the broker retries a produce. */
@@ -34,6 +35,7 @@ export const session = {refusal: null, hasLogin: authorization != null}
 /** Parses JSON. A field's integer of 16 digits or more becomes a string, so that no offset is rounded. */
 export const parseExactly = text => JSON.parse(text.replace(/([{,]"\w+":)(-?\d{16,})/g, '$1"$2"'))
 
+export const OUTDATED = 40904
 export const isDenied = error => error?.error_code === 40301
 
 /** Returns the response, or throws an object like the API's errors. */
@@ -50,8 +52,11 @@ export async function request(path, query = {}, options = {}) {
 	}
 	if (response.ok) return response
 	const error = {message: `HTTP status ${response.status}`, ...(await response.json().catch(() => null))}
+	// The viewer has never seen the request's JSON.
+	error.message = error.message.replace(/ at line \d+ column \d+$/, '')
 	if (response.status === 401 && headers.Authorization === (authorization ?? undefined)) {
-		session.refusal = error.message
+		// The first refusal stops all polls, so a later one may lack its message.
+		session.refusal ??= error.message
 		store('token')
 		redraw()
 	}
@@ -72,6 +77,8 @@ export async function logIn(value) {
 	setToken((await json('/ui/api/token', {}, {method: 'POST', headers: {Authorization: value}})).token)
 	Object.assign(session, {refusal: null, hasLogin: true})
 }
+
+export const basic = (user, password) => `Basic ${encode(`${user}:${password}`).toBase64()}`
 
 export async function logOut() {
 	store('token')

@@ -4,9 +4,9 @@ import {h} from './dom.js'
 import {brokerBadge, cluster, nodeFindings, partitionFindings} from './health.js'
 import {legend, map} from './map.js'
 import {Poll} from './poll.js'
-import {MINOR, numbers, pager, table} from './table.js'
+import {minor, numbers, pager, table} from './table.js'
 import {UNKNOWN, distance, duration, plural, size, total, whole} from './text.js'
-import {badge, brokerLink, card, failure, filterBox, gaps, heading, loaded, muted, stats} from './widgets.js'
+import {badge, brokerLink, card, failure, filterBox, gaps, heading, inAddress, loaded, muted, stats} from './widgets.js'
 
 function figures({brokers, quorum}, partitions, findings) {
 	const up = brokers.filter(it => it.state === 'up').length
@@ -31,15 +31,11 @@ function brokersCard(state, {brokers}, loads = {}) {
 		{title: 'Broker', cell: it => [h('strong', brokerLink(it.id)), ' ', muted(it.address, it.rack != null && ` · ${it.rack}`)]},
 		{title: 'State', cell: brokerBadge},
 		numbers('Leaders', load('leaders')),
-		numbers('Replicas', load('replicas'), whole, MINOR),
-		numbers('Stored', load('bytes'), size, MINOR),
-		numbers('Free', load('free_bytes'), size, MINOR),
+		minor('Replicas', load('replicas')),
+		minor('Stored', load('bytes'), size),
+		minor('Free', load('free_bytes'), size),
 	]
-	return card(
-		'Brokers',
-		null,
-		table(state, columns, brokers, it => it.id),
-	)
+	return card('Brokers', null, table(state, columns, brokers, 'id'))
 }
 
 function quorumCard(state, {quorum, missing}) {
@@ -64,7 +60,7 @@ function quorumCard(state, {quorum, missing}) {
 }
 
 export function clusterPage() {
-	const query = {filter: '', page: 0}
+	const query = inAddress({page: 0})
 	const tables = {brokers: {}, quorum: {}}
 	const poll = new Poll('map', {query: () => query})
 	const turn = page => {

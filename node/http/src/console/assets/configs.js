@@ -4,7 +4,7 @@ import {action} from './dialog.js'
 import {h} from './dom.js'
 import {table, words} from './table.js'
 import {UNKNOWN, contains, duration, size} from './text.js'
-import {badge, card, empty, failure, filterBox, muted} from './widgets.js'
+import {badge, card, empty, failure, filterBox, inAddress, muted} from './widgets.js'
 
 /** A config's value in a readable unit, if it has one. */
 function inUnits({name, value}) {
@@ -14,21 +14,17 @@ function inUnits({name, value}) {
 
 /** Returns the card's view. With `edit`, each config that can change has a button. */
 export function configsCard(edit) {
-	const state = {filter: ''}
+	const state = inAddress({})
 	const columns = [
-		words('Name', it => it.name, {class: 'mono name', cell: it => h('span', {title: it.documentation}, it.name)}),
+		words('Name', 'name', {class: 'mono name', cell: it => h('span', {title: it.documentation}, it.name)}),
 		{title: 'Value', cell: it => [h('span.mono.name', it.value ?? UNKNOWN), ' ', inUnits(it) && muted(`(${inUnits(it)})`)]},
-		words('Source', it => it.source, {isMinor: true, cell: it => (it.source === 'default' ? muted('default') : badge('info', it.source))}),
+		words('Source', 'source', {isMinor: true, cell: it => (it.source === 'default' ? muted('default') : badge('info', it.source))}),
 		{isNumber: true, cell: it => edit && !it.is_read_only && action('Edit', () => edit(it), `Edit ${it.name}`)},
 	]
 	return ({configs, missing}) => {
 		if (!configs) return card('Configs', null, failure(missing.configs))
 		const rows = configs.filter(it => contains(it.name, state.filter))
 		rows.sort((a, b) => (a.source === 'default') - (b.source === 'default'))
-		return card(
-			'Configs',
-			filterBox(state, 'Filter configs'),
-			table(state, columns, rows, it => it.name, empty('No config matches the filter')),
-		)
+		return card('Configs', filterBox(state, 'Filter configs'), table(state, columns, rows, 'name', empty('No config matches the filter')))
 	}
 }

@@ -1,10 +1,10 @@
 // The dialog of an action, and the calls of the API's admin routes.
 
-import {json, sendJson} from './api.js'
-import {act, bind, h, redraw} from './dom.js'
+import {OUTDATED, json, sendJson} from './api.js'
+import {act, bind, focusSoon, h, redraw} from './dom.js'
 import {cluster} from './health.js'
 import {capital, escapeHidden} from './text.js'
-import {field, notice} from './widgets.js'
+import {button, field, notice} from './widgets.js'
 
 const TOAST_MS = 6000
 let current = null
@@ -20,10 +20,16 @@ export const action = (text, open, label) =>
 
 /**
  * `content` returns the fields. `run` does the action, and returns a message to close the dialog with. `confirm` is the
- * name that the viewer must type first, and `button` is the text of the button, if there is one.
+ * name that the viewer must type first, and `button` is the text of the button, if there is one. `content` gets the
+ * page's data. `isCurrent` gets it afresh before the action, and says whether it still has what the dialog shows.
  */
 export function openDialog(options) {
 	current = {...options, typed: ''}
+}
+
+export function showWarnings(title, warnings) {
+	openDialog({title, content: () => warnings.map(it => notice('warn', capital(it)))})
+	focusSoon('dialog button')
 }
 
 export function closeDialog() {
@@ -31,11 +37,13 @@ export function closeDialog() {
 	current = null
 }
 
-async function submit(it, done) {
+async function submit(it, poll, done) {
 	if (it.isBusy) return
 	try {
 		if (it.confirm && ![it.confirm, escapeHidden(it.confirm)].includes(it.typed)) throw {message: 'type the name exactly to confirm'}
 		Object.assign(it, {isBusy: true, error: null})
+		if (it.isCurrent?.(await poll.ask()) === false)
+			throw {message: 'this has changed since the dialog opened, so nothing was done; open it again'}
 		const text = await it.run()
 		if (text) {
 			if (current === it) closeDialog()
@@ -43,21 +51,22 @@ async function submit(it, done) {
 			done()
 		}
 	} catch (error) {
+		if (error.error_code === OUTDATED) it.typed = ''
 		it.error = capital(error.message) + (error.isUnanswered ? '; the action may have taken effect' : '')
 	}
 	it.isBusy = false
 	redraw()
 }
 
-const dialog = (it, done) =>
+const dialog = (it, poll, done) =>
 	h(
 		'dialog.card',
 		{'aria-label': it.title, onclose: act(() => current === it && (current = null))},
 		h(
 			'form.stack',
-			{onsubmit: act(() => submit(it, done))},
+			{onsubmit: act(() => submit(it, poll, done))},
 			h('h2.name', it.title),
-			it.content(),
+			it.content(poll?.data),
 			it.confirm &&
 				field(
 					['Type ', h('strong.name', it.confirm), ' to confirm'],
@@ -66,15 +75,15 @@ const dialog = (it, done) =>
 			it.error && notice('bad', it.error),
 			h(
 				'footer.tools',
-				h('button', {type: 'button', onclick: act(closeDialog)}, 'Close'),
+				button('Close', closeDialog),
 				it.button && h('button.primary', {class: it.confirm && 'bad'}, it.isBusy ? 'Working…' : it.button),
 			),
 		),
 	)
 
 /** `done` runs after an action has succeeded. */
-export const dialogView = done => [
-	current && dialog(current, done),
+export const dialogView = (poll, done) => [
+	current && dialog(current, poll, done),
 	h('p.toast', {role: 'status'}, Date.now() < toast?.until && h('span.name', toast.text)),
 ]
 
@@ -83,30 +92,34 @@ export function showDialog() {
 	if (current) document.querySelector('dialog:not([open])')?.showModal()
 }
 
-/** The dry run of an action. It runs again whenever the form's body changes. */
-export function preview(path, body) {
+/** The dry run of an action. It runs again whenever the form changes, and when it has turned out to be out of date. */
+export function preview(path, form, body) {
 	let last = {}
-	async function ask(it, text) {
+	const ask = () => admin(path, {...body(), validate_only: true})
+	async function load(it) {
 		await new Promise(resolve => setTimeout(resolve, 250))
 		if (last !== it) return
 		try {
-			it.rows = (await admin(path, {...JSON.parse(text), validate_only: true})).data
+			it.shown = await ask()
 		} catch (error) {
 			it.error = error
 		}
 		redraw()
 	}
 	return {
-		/** The rows that the viewer sees. The action applies exactly these. */
-		rows() {
-			if (last.rows && last.text === JSON.stringify(body())) return last.rows
-			throw last.error ?? {message: 'wait for the preview'}
+		ask,
+		/** Runs `action` with the response that the viewer sees. */
+		async apply(action) {
+			if (!last.shown || last.form !== JSON.stringify(form)) throw last.error ?? {message: 'wait for the preview'}
+			return action(last.shown).catch(error => {
+				if (error.error_code === OUTDATED) last = {}
+				throw last.shown ? error : {...error, message: `${error.message}; check the new one`}
+			})
 		},
 		view(show) {
-			const text = JSON.stringify(body())
-			if (text !== last.text) ask((last = {text}), text)
+			if (last.form !== JSON.stringify(form)) load((last = {form: JSON.stringify(form)}))
 			if (last.error) return notice('warn', capital(last.error.message))
-			return h('div.preview', last.rows ? show(last.rows) : h('p.muted', 'Loading the preview…'))
+			return h('div.preview', last.shown ? show(last.shown.data) : h('p.muted', 'Loading the preview…'))
 		},
 	}
 }

@@ -1,96 +1,113 @@
 // The dialogs of a group's page.
 
-import {admin, openDialog, preview} from './dialog.js'
-import {h} from './dom.js'
+import {OUTDATED, json} from './api.js'
+import {admin, openDialog, preview, showWarnings} from './dialog.js'
+import {h, redraw} from './dom.js'
 import {groupTitle} from './groups.js'
-import {MINOR, numbers, table, words} from './table.js'
-import {capital, distance, plural, toPosition, total, whole} from './text.js'
-import {empty, href, input, notice, row, select} from './widgets.js'
+import {minor, numbers, table, words} from './table.js'
+import {capital, plural, toPosition, total} from './text.js'
+import {checkbox, empty, href, input, notice, row, select} from './widgets.js'
 
 const RESET = 'consumer-groups:reset'
 const RESEND = 'consumer-groups:resend'
 const TARGETS = {earliest: 'The start', latest: 'The end', to: 'An offset or a time', shift: 'A shift'}
 
-/** Offsets before the log's start are neither skipped nor read again. */
-const moved = it => (it.before == null ? 0 : Math.min(distance(it.before, it.after), distance(it.start, it.after)))
-const skipped = it => Math.max(0, moved(it))
-const repeated = it => Math.max(0, -moved(it))
+const sum = (rows, name) => Number(total(rows.map(it => it[name])))
+const strong = (rows, name) => h('strong', plural(sum(rows, name), 'record'))
 const place = it => `${it.topic_name}/${it.partition_id}`
 const COLUMNS = [
 	words('Partition', place, {class: 'name'}),
-	numbers('Committed', it => it.before, whole, MINOR),
-	numbers('New', it => it.after),
-	numbers('Skipped', skipped),
-	numbers('Read again', repeated),
+	minor('Committed', 'before'),
+	numbers('New', 'after'),
+	numbers('Skipped', 'skipped'),
+	numbers('Read again', 'read_again'),
 ]
 
-const membersNotice = group => group.member_count > 0 && notice('warn', 'The group has members. Stop them first.')
+const membersNotice = group => group?.member_count > 0 && notice('warn', 'The group has members. Stop them first.')
 
 export function resetOffsets(id, group) {
 	const [form, state] = [{target: 'earliest', to: '1h', shift: '-100', topic: '', partition: ''}, {}]
-	const plan = preview(RESET, () => ({
+	const plan = preview(RESET, form, () => ({
 		consumer_group_id: id,
-		...({shift: {shift: form.shift}, to: {to: toPosition(form.to)}}[form.target] ?? {to: form.target}),
+		...(form.target === 'shift' ? {shift: form.shift} : {to: form.target === 'to' ? toPosition(form.to) : form.target}),
 		topic_name: form.topic || null,
 		partition_id: (form.topic && form.partition) || null,
 	}))
-	const sum = (rows, count) => h('strong', plural(Number(total(rows.map(count))), 'record'))
+	let topics = group.topics
+	json('/topics').then(
+		all => redraw((topics = [...new Set([...topics, ...all.sort()])])),
+		() => {},
+	)
 	openDialog({
 		title: `Reset the offsets of ${groupTitle(id)}`,
 		button: 'Reset',
 		confirm: groupTitle(id),
-		content: () => [
-			membersNotice(group),
+		content: live => [
+			membersNotice(live),
 			row(
 				select('Move to', form, 'target', TARGETS),
 				form.target === 'to' && input('Offset, age (1h) or local time', form, 'to', {required: true}),
 				form.target === 'shift' && input('Records; back if negative', form, 'shift', {type: 'number'}),
 			),
 			row(
-				select('Topic', form, 'topic', [['', 'All'], ...group.topics.map(it => [it, it])]),
+				select('Topic', form, 'topic', [['', 'All with a commit'], ...topics.map(it => [it, it])]),
 				form.topic && input('Partition', form, 'partition', {type: 'number', min: 0, placeholder: 'All'}),
 			),
 			plan.view(rows => [
-				h('p', sum(rows, skipped), ' will be skipped, and ', sum(rows, repeated), ' read again.'),
+				h(
+					'p',
+					rows.some(it => !it.is_exact) && 'At most ',
+					strong(rows, 'skipped'),
+					' will be skipped, and ',
+					strong(rows, 'read_again'),
+					' read again.',
+				),
 				table(state, COLUMNS, rows, place),
 			]),
 		],
-		async run() {
-			const offsets = plan.rows().map(({topic_name, partition_id, after}) => ({topic_name, partition_id, offset: after}))
-			await admin(RESET, {consumer_group_id: id, offsets})
-			return `Reset the offsets of ${groupTitle(id)}`
-		},
+		run: () =>
+			plan.apply(async ({data, preview_id}) => {
+				const offsets = data.map(({topic_name, partition_id, after}) => ({topic_name, partition_id, offset: after}))
+				await admin(RESET, {consumer_group_id: id, offsets, preview_id})
+				return `Reset the offsets of ${groupTitle(id)}`
+			}),
 	})
 }
 
 export function resendDeadLetters(id) {
-	const body = {consumer_group_id: id}
-	const [plan, state] = [preview(RESEND, () => body), {}]
-	const columns = [words('Topic', it => it.topic_name, {class: 'name'}), numbers('Jobs', it => it.records)]
+	const [form, state] = [{consumer_group_id: id, force: false}, {}]
+	const plan = preview(RESEND, form, () => form)
+	const columns = [words('Topic', 'topic_name', {class: 'name'}), numbers('Jobs', 'records')]
 	openDialog({
 		title: `Resend the dead letters of ${groupTitle(id)}`,
 		button: 'Resend',
 		content: () => [
-			h('p', 'Each letter with a copy goes back to its topic once. Every group reads it again.'),
+			h('p', 'Each of these jobs goes back to its topic once. Every group reads it again.'),
+			checkbox('Force: also send copies that cannot be checked against their topic', form, 'force'),
 			plan.view(({topics, notes}) => [
-				table(state, columns, topics, it => it.topic_name, empty('No letter waits to be resent')),
-				notes.map(it => notice('plain', capital(it))),
+				notes.map(it => notice('warn', capital(it))),
+				table(state, columns, topics, 'topic_name', empty('No letter can be resent')),
 			]),
 		],
-		async run() {
-			plan.rows()
-			const {data} = await admin(RESEND, body)
-			return data.is_complete ? 'Resent the dead letters' : 'Some letters still wait'
-		},
+		run: () =>
+			plan.apply(async shown => {
+				const body = {...form}
+				if (JSON.stringify((await plan.ask()).data.topics) !== JSON.stringify(shown.data.topics))
+					throw {error_code: OUTDATED, message: 'the preview is out of date, so nothing was sent'}
+				const {topics, notes} = (await admin(RESEND, body)).data
+				const text = topics.length ? `Resent ${plural(sum(topics, 'records'), 'job')}` : 'No job was resent'
+				if (notes.length) showWarnings(text, notes)
+				return text
+			}),
 	})
 }
 
-export const deleteGroup = (id, group) =>
+export const deleteGroup = id =>
 	openDialog({
 		title: `Delete ${groupTitle(id)}`,
 		button: 'Delete',
 		confirm: groupTitle(id),
-		content: () => [membersNotice(group), h('p', 'This deletes the group and its committed offsets.')],
+		content: live => [membersNotice(live), h('p', 'This deletes the group and its committed offsets.')],
 		async run() {
 			await admin('consumer-groups:delete', {consumer_group_id: id})
 			location.hash = href('groups')

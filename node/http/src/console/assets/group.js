@@ -8,7 +8,7 @@ import {deleteGroup, resendDeadLetters, resetOffsets} from './group-actions.js'
 import {groupName, groupTitle, lagSeries, stateBadge} from './groups.js'
 import {record, samples} from './history.js'
 import {Poll} from './poll.js'
-import {MINOR, numbers, table, words} from './table.js'
+import {MINOR, minor, numbers, table, words} from './table.js'
 import {UNKNOWN, capital, duration, plural, ranges, whole} from './text.js'
 import {
 	badge,
@@ -21,6 +21,7 @@ import {
 	loaded,
 	meter,
 	muted,
+	notice,
 	partitionLink,
 	ranking,
 	some,
@@ -64,18 +65,14 @@ function membersCard(state, {members, partitions}) {
 			.map(it => it.lag)
 			.filter(it => it != null)
 	const columns = [
-		words('Member', it => it.client, {
+		words('Member', 'client', {
 			cell: it => [h('strong.name', it.client), ' ', it.is_behind && badge('warn', 'Rebalancing'), h('small.muted.name', it.id)],
 		}),
 		words('Host', it => it.host.replace(/^\//, ''), MINOR),
 		{title: 'Assignment', cell: it => assignment(owned(it))},
 		numbers('Lag', it => (lags(it).length ? lags(it).reduce((a, b) => a + b) : null)),
 	]
-	return card(
-		'Members',
-		null,
-		table(state, columns, members, it => it.id, empty('The group has no members')),
-	)
+	return card('Members', null, table(state, columns, members, 'id', empty('The group has no members')))
 }
 
 const isShare = group => group.protocol === 'share'
@@ -84,14 +81,14 @@ function offsetsCard(state, group) {
 	const {members, partitions} = group
 	const largest = partitions.reduce((most, it) => Math.max(most, it.lag), 0)
 	const progress = isShare(group)
-		? [numbers('Workers', it => it.owners.length, whole, MINOR), numbers('Start', it => it.start), numbers('Open', it => it.open)]
-		: [words('Owner', it => members[it.owner]?.client ?? UNKNOWN, {isMinor: true, class: 'name'}), numbers('Committed', it => it.committed)]
+		? [minor('Workers', it => it.owners.length), numbers('Start', 'committed'), numbers('Open', 'open')]
+		: [words('Owner', it => members[it.owner]?.client ?? UNKNOWN, {isMinor: true, class: 'name'}), numbers('Committed', 'committed')]
 	const none = isShare(group) ? 'The group has read no partition' : 'The group has committed no offsets'
 	const columns = [
 		words('Partition', it => `${it.topic}/${it.index}`, {cell: partitionLink}),
 		...progress,
-		numbers('End', it => it.end, whole, MINOR),
-		numbers('Lag', it => it.lag),
+		minor('End', 'end'),
+		numbers('Lag', 'lag'),
 		{title: 'Relative lag', class: 'trend', isMinor: true, cell: it => meter(it.lag / largest)},
 	]
 	return card(
@@ -106,14 +103,14 @@ function openJobsCard(state, {members, open_offsets}) {
 	const client = id => members.find(it => it.id === id)?.client
 	const columns = [
 		words('Partition', it => `${it.topic}/${it.partition}`, {cell: it => partitionLink({topic: it.topic, index: it.partition})}),
-		numbers('Offsets', it => it.first, null, {cell: it => [...new Set([it.first, it.last])].join('–')}),
-		numbers('Deliveries', it => it.delivery_count),
+		numbers('Offsets', 'first', null, {cell: it => [...new Set([it.first, it.last])].join('–')}),
+		numbers('Deliveries', 'delivery_count'),
 		words('State', it => capital(it.state)),
 		words('Holder', it => it.holder ?? '', {
 			isMinor: true,
 			cell: it => it.holder && [h('strong.name', client(it.holder)), h('small.muted.name', it.holder)],
 		}),
-		numbers('Time left', it => it.remaining_ms || null, duration, MINOR),
+		minor('Time left', it => it.remaining_ms || null, duration),
 	]
 	return card(
 		'Open jobs',
@@ -137,6 +134,7 @@ export function groupPage(query) {
 			['Coordinator', brokerLink(group.coordinator)],
 			...(deadLetterTopic(group) ? [['Dead letters', topicLink(deadLetterTopic(group))]] : []),
 		),
+		group.deleted > 0 && notice('warn', `Retention or a trim has deleted ${plural(group.deleted, 'record')} that the group had not read.`),
 		rebalanceCard(group),
 		h(
 			'div.panels',
@@ -158,7 +156,7 @@ export function groupPage(query) {
 			tools: poll.data && [
 				Boolean(deadLetterTopic(poll.data)) && action('Resend dead letters', () => resendDeadLetters(id)),
 				action('Reset offsets', () => resetOffsets(id, poll.data)),
-				action('Delete', () => deleteGroup(id, poll.data)),
+				action('Delete', () => deleteGroup(id)),
 			],
 		}),
 		loaded(poll, content),

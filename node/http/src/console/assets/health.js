@@ -3,7 +3,7 @@
 import {isDenied} from './api.js'
 import {h} from './dom.js'
 import {Poll} from './poll.js'
-import {capital, plural} from './text.js'
+import {capital, plural, whole} from './text.js'
 import {badge, href, partitionLink, some} from './widgets.js'
 
 /** A voter counts as down if the controller has not heard it for this long. */
@@ -22,7 +22,11 @@ const TROUBLES = {
 	'data-loss': ['info', 'Data loss', 'with an unclean election'],
 }
 
-export const troubleBadge = kind => (kind ? badge(...TROUBLES[kind]) : badge('good', 'In sync'))
+export const troubleBadge = (kind, count) =>
+	kind ? badge(TROUBLES[kind][0], [TROUBLES[kind][1], count && `: ${whole(count)}`]) : badge('good', 'In sync')
+/** The worst of these kinds of trouble. */
+export const worstOf = kinds => Object.keys(TROUBLES).find(it => kinds.includes(it))
+export const troubleTone = kind => TROUBLES[kind]?.[0]
 export const troubleRank = kind => Object.keys(TROUBLES).reverse().indexOf(kind)
 export const BROKER_STATES = {up: ['good', 'Up'], silent: ['bad', 'Not responding'], fenced: ['bad', 'Fenced']}
 export const brokerBadge = it => (it.is_disk_full ? badge('bad', 'Disk full') : badge(...BROKER_STATES[it.state]))

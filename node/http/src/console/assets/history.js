@@ -1,6 +1,6 @@
 // Remembers the last minutes of each measured value. The broker keeps no history, so it starts when a page opens.
 
-export const WINDOW_MS = 5 * 60000
+const WINDOW_MS = 5 * 60000
 /** With more series than this, those of sparklines keep only a few samples. */
 const SERIES_MAX = 1000
 const FEW_SAMPLES = 12

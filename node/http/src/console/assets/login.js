@@ -1,10 +1,9 @@
 // The form that appears when the broker wants a login.
 
-import {logIn, session} from './api.js'
-import {encode, toBase64} from './bytes.js'
+import {basic, logIn, session} from './api.js'
 import {act, h, redraw} from './dom.js'
 import {capital} from './text.js'
-import {field, notice} from './widgets.js'
+import {button, field, notice} from './widgets.js'
 
 const state = {usesToken: null, error: null}
 
@@ -16,7 +15,7 @@ export function loginForm(done) {
 		const {user, password, token} = Object.fromEntries(new FormData(event.target))
 		try {
 			if (usesToken && /[^!-~]/.test(token.trim())) throw {message: 'a token has only ASCII characters, and no space'}
-			await logIn(usesToken ? `Bearer ${token.trim()}` : `Basic ${toBase64(encode(`${user}:${password}`))}`)
+			await logIn(usesToken ? `Bearer ${token.trim()}` : basic(user, password))
 			// The refusal of an expired token names no scheme.
 			Object.assign(state, {usesToken, error: null})
 			done()
@@ -43,11 +42,9 @@ export function loginForm(done) {
 					),
 			error && notice('bad', capital(error)),
 			h('button.primary', 'Log in'),
-			h(
-				'button.quiet',
-				{type: 'button', onclick: act(() => Object.assign(state, {usesToken: !usesToken, error: null}))},
-				usesToken ? 'Use a password' : 'Use a token',
-			),
+			button(usesToken ? 'Use a password' : 'Use a token', () => Object.assign(state, {usesToken: !usesToken, error: null}), {
+				class: 'quiet',
+			}),
 			h('p.muted', 'Only this tab keeps the login. It stores no password.'),
 		),
 	)

@@ -14,7 +14,7 @@ import {groupsPage} from './groups.js'
 import {brokersBadge, cluster} from './health.js'
 import {loginForm} from './login.js'
 import {partitionPage} from './partition.js'
-import {schemasPage, subjectPage} from './schemas.js'
+import {schemaPage, schemasPage, subjectPage} from './schemas.js'
 import {clock, escapeHidden} from './text.js'
 import {topicPage} from './topic.js'
 import {topicsPage} from './topics.js'
@@ -32,6 +32,7 @@ const PAGES = new Map([
 	['group', ['Groups', groupPage]],
 	['transactions', ['Transactions', transactionsPage]],
 	['schemas', ['Schemas', schemasPage]],
+	['schema', ['Schemas', schemaPage]],
 	['subject', ['Schemas', subjectPage]],
 	['access', ['Access', accessPage]],
 ])
@@ -119,7 +120,7 @@ function view() {
 			time && ` · updated ${clock(time)}`,
 			data?.has_admin === false && ' · actions need the listener option admin',
 		),
-		dialogView(() => {
+		dialogView(current.page.poll, () => {
 			current?.page.poll?.start()
 			current?.page.refresh?.()
 		}),
@@ -127,7 +128,10 @@ function view() {
 }
 
 addEventListener('hashchange', navigate)
+// A double click or a held key would submit a form twice.
+addEventListener('click', event => event.detail > 1 && event.target.closest('form button') && event.preventDefault())
 addEventListener('keydown', event => {
+	if (event.repeat && event.key === 'Enter' && !event.target.matches('textarea')) event.preventDefault()
 	const filter = document.querySelector('.filter')
 	if (event.key !== '/' || !filter || event.target.matches('input, textarea, select, dialog *')) return
 	event.preventDefault()

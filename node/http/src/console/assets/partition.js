@@ -5,9 +5,9 @@ import {h} from './dom.js'
 import {troubleBadge} from './health.js'
 import {roleName, roleOf} from './map.js'
 import {Poll} from './poll.js'
-import {MINOR, numbers, table} from './table.js'
+import {minor, numbers, table} from './table.js'
 import {brokerNames, capital, whole} from './text.js'
-import {badge, brokerLink, card, failure, gaps, heading, href, loaded, muted, stats} from './widgets.js'
+import {badge, brokerLink, card, failure, gaps, heading, href, loaded, stats} from './widgets.js'
 
 const TONES = {leader: 'info', follower: 'good', behind: 'warn', offline: 'bad'}
 
@@ -16,14 +16,10 @@ function problem({id, error, disk_fault}) {
 	return disk_fault && `Broker ${id} ${disk_fault}`
 }
 
-function transactionFinding({first_offset, producer_id, id}, name) {
+function transactionFinding({first_offset, producer_id, id}, topic) {
 	const who =
 		id == null
-			? [
-					`producer id ${producer_id}. No coordinator lists its transaction to you; `,
-					h('code', `seedlog cluster status --why ${name}`),
-					' tells whether it hangs',
-				]
+			? [`producer id ${producer_id}. `, h('a', {href: href('transactions', {filter: topic})}, 'Transactions'), ' tells whether it hangs']
 			: ['the transaction ', h('a.name', {href: href('transactions', {filter: id})}, id)]
 	return h(
 		'li',
@@ -32,7 +28,7 @@ function transactionFinding({first_offset, producer_id, id}, name) {
 	)
 }
 
-function reasonsCard({reasons, transaction, trouble, missing}, name) {
+function reasonsCard({reasons, transaction, trouble, missing}, topic) {
 	return card(
 		'What holds it back',
 		!trouble && reasons?.length > 0 && h('span.muted.minor', 'Under writes, a replica is often a few records behind'),
@@ -41,7 +37,7 @@ function reasonsCard({reasons, transaction, trouble, missing}, name) {
 			'ul.findings',
 			reasons?.length === 0 && h('li', badge('good', 'High watermark'), h('span', 'All that was appended is committed')),
 			reasons?.map(it => h('li', badge('warn', 'High watermark'), h('span', it.startsWith('min.') ? it : capital(it)))),
-			transaction && transactionFinding(transaction, name),
+			transaction && transactionFinding(transaction, topic),
 		),
 	)
 }
@@ -54,9 +50,9 @@ export function partitionPage(query) {
 		const columns = [
 			{title: 'Broker', cell: it => h('strong', brokerLink(it.id))},
 			{title: 'Role', cell: it => [badge(TONES[roleOf(data, it.id)], roleName(data, it.id)), h('small.muted', problem(it))]},
-			numbers('High watermark', it => it.high_watermark, whole, MINOR),
-			numbers('Synced', it => it.synced),
-			numbers('Log end', it => it.end),
+			minor('High watermark', 'high_watermark'),
+			numbers('Synced', 'synced'),
+			numbers('Log end', 'end'),
 		]
 		return [
 			stats(
@@ -65,12 +61,8 @@ export function partitionPage(query) {
 				['Eligible leaders', data.elr.length ? capital(brokerNames(data.elr)) : 'None', 'outside the ISR'],
 				['High watermark', whole(data.statuses.find(it => it.id === data.leader)?.high_watermark), 'by the leader'],
 			),
-			reasonsCard(data, name),
-			card(
-				'Replicas',
-				null,
-				table(state, columns, data.statuses, it => it.id),
-			),
+			reasonsCard(data, topic),
+			card('Replicas', null, table(state, columns, data.statuses, 'id')),
 			gaps(data.missing, ['reasons']),
 		]
 	}

@@ -17,19 +17,24 @@ export class Poll {
 	#abort
 
 	/** `isSteady` keeps the pause at `everyMs` also after a slow response. */
-	constructor(route, {query, received, everyMs = 2000, timeoutMs, isSteady} = {}) {
-		this.#options = {route, query, received, everyMs, timeoutMs, isSteady}
+	constructor(route, options) {
+		this.#options = {route, everyMs: 2000, ...options}
+	}
+
+	ask(signal) {
+		const {route, query, timeoutMs} = this.#options
+		return json(route[0] === '/' ? route : `/ui/api/${route}`, query?.(), {signal, timeoutMs})
 	}
 
 	/** Asks now, and from then on periodically. A hidden tab asks for nothing. */
 	async start() {
 		this.stop()
-		const {route, query, received, everyMs, timeoutMs, isSteady} = this.#options
+		const {received, everyMs, isSteady} = this.#options
 		const {signal} = (this.#abort = new AbortController())
 		const began = Date.now()
 		if (!document.hidden) {
 			try {
-				const data = await json(route[0] === '/' ? route : `/ui/api/${route}`, query?.(), {signal, timeoutMs})
+				const data = await this.ask(signal)
 				if (signal.aborted) return
 				Object.assign(this, {data, error: null, time: Date.now()})
 				// The brokers read their offsets early, even if the response then waits for one that is down.

@@ -1,12 +1,12 @@
 // Shows records: a line for each, which opens to its whole key, value and headers. It also has the controls that the
 // tabs for records share.
 
-import {decode, encode, jsonLine, toBase64} from './bytes.js'
+import {decode, encode, jsonLine} from './bytes.js'
 import {act, h, redraw} from './dom.js'
 import {cluster} from './health.js'
 import {dateTime, distance, whole} from './text.js'
 import {FORMATS, block, preview} from './value.js'
-import {href, input, muted, notice, select} from './widgets.js'
+import {addressQuery, button, checkbox, href, input, muted, notice, select} from './widgets.js'
 
 const HEADERS_MAX = 100
 const HEADER_CHARS_MAX = 4096
@@ -14,43 +14,72 @@ const HEADER_CHARS_MAX = 4096
 const KEPT_BYTES_MAX = 32 << 20
 const HEADER_BYTES = 64
 
-const withSchema = (base64, json, schemaId) =>
-	base64 == null ? null : {...decode(base64), schemaId, decoded: json && {bytes: encode(json), text: json}}
-
-/** Decodes a record of the API's format binary or binary_decoded. Its weight is about its memory in bytes. */
-export const decodeRecord = ({key, value, key_decoded, value_decoded, headers = [], ...rest}) => ({
-	...rest,
-	weight: headers.reduce(
-		(sum, it) => sum + HEADER_BYTES + it.name.length + (it.value?.length ?? 0),
-		[key, value, key_decoded, value_decoded].reduce((sum, it) => sum + (it?.length ?? 0), 0),
-	),
-	key: withSchema(key, key_decoded, rest.key_schema_id),
-	value: withSchema(value, value_decoded, rest.value_schema_id),
-	headers: headers.map(({name, value}) => ({name, value: decode(value)})),
-})
-
-/** The first records that fit into a list of `most`, and at least one. */
-export function fitting(records, most) {
-	let bytes = 0
-	return records.slice(0, most).filter((it, nth) => (bytes += it.weight) <= KEPT_BYTES_MAX || !nth)
+function withSchema(name, record) {
+	const json = record[`${name}_decoded`]
+	return record[name] == null
+		? null
+		: {
+				...decode(record[name]),
+				schemaId: record[`${name}_schema_id`],
+				decoded: json && {bytes: encode(json), text: json},
+				isUndecoded: `; ${record.schema_error}`.includes(`; ${name}: `),
+			}
 }
 
-export const partitionField = (form, count, placeholder = 'All') =>
-	input('Partition', form, 'partition', {class: 'short', type: 'number', min: 0, max: count - 1, placeholder})
+/** Decodes a record of the API's format binary or binary_decoded. Its weight is about its memory in bytes. */
+export function decodeRecord(record) {
+	const {key, value, key_decoded, value_decoded, headers = [], ...rest} = record
+	const texts = [key, value, key_decoded, value_decoded, ...headers.flatMap(it => [it.name, it.value])]
+	return {
+		...rest,
+		weight: texts.reduce((sum, it) => sum + (it?.length ?? 0), HEADER_BYTES * headers.length),
+		key: withSchema('key', record),
+		value: withSchema('value', record),
+		headers: headers.map(({name, value}) => ({name, value: decode(value)})),
+	}
+}
 
-export const filterField = form => input('Filter', form, 'filter', {class: 'filter', type: 'search', placeholder: 'Text, or user.id = 12'})
+/** The first records that fit into a list of `most`, at least one, and those that the viewer has opened. */
+export function fitting(records, most) {
+	let bytes = 0
+	return records.filter((it, nth) => ((bytes += it.weight) <= KEPT_BYTES_MAX && nth < most) || !nth || it.isOpen)
+}
 
-export const isolationField = form => input('Uncommitted too', form, 'uncommitted', {type: 'checkbox'})
+/** The values of the controls that both tabs have. */
+export const formOf = query => ({
+	filter: query.get('filter') ?? '',
+	partition: query.get('partition') ?? '',
+	uncommitted: query.has('uncommitted'),
+	raw: query.has('raw'),
+})
 
-export const schemaField = form => cluster.data?.has_registry && input('Ignore schemas', form, 'raw', {type: 'checkbox'})
+/** Those controls, around a tab's own. */
+export const controls = (form, count, placeholder, ...own) => [
+	input('Filter', form, 'filter', {class: 'filter', type: 'search', placeholder: 'Text, or user.id = 12'}),
+	input('Partition', form, 'partition', {class: 'short', type: 'number', min: 0, max: count - 1, placeholder}),
+	own,
+	checkbox('Uncommitted too', form, 'uncommitted'),
+	cluster.data?.has_registry && checkbox('Ignore schemas', form, 'raw'),
+]
 
-export const formatOf = query => (query.has('raw') ? 'binary' : 'binary_decoded')
+export const readOptions = query => ({
+	filter: query.get('filter'),
+	format: query.has('raw') ? 'binary' : 'binary_decoded',
+	isolation: query.has('uncommitted') ? 'read_uncommitted' : 'read_committed',
+})
 
-export const isolationOf = query => (query.has('uncommitted') ? 'read_uncommitted' : 'read_committed')
+/** The address of a topic's page with these values, and with the present formats. */
+export function topicHref(values) {
+	const formats = ['keys', 'values'].map(it => [it, addressQuery().get(it)])
+	return href(
+		'topic',
+		[...Object.entries(values), ...formats].filter(([, it]) => it),
+	)
+}
 
 /** Puts a form's values into the address. `reopen` runs if the address has them already. */
 export function goTo(values, reopen) {
-	const to = href('topic', Object.fromEntries(Object.entries(values).filter(([, it]) => it)))
+	const to = topicHref(values)
 	if (location.hash === to) reopen()
 	else location.hash = to
 }
@@ -63,7 +92,11 @@ export const heldNotice = (query, partitions) =>
 /** The file is in the order of the logs, so that its import ends on each key's newest value. */
 export function download(name, records) {
 	const sorted = [...records].sort((a, b) => a.partition - b.partition || distance(b.offset, a.offset))
-	const url = URL.createObjectURL(new Blob(sorted.map(jsonLine), {type: 'application/x-ndjson'}))
+	save(name, sorted.map(jsonLine))
+}
+
+export function save(name, parts) {
+	const url = URL.createObjectURL(new Blob(parts, {type: 'application/x-ndjson'}))
 	Object.assign(document.createElement('a'), {href: url, download: `${name}.jsonl`}).click()
 	setTimeout(() => URL.revokeObjectURL(url), 60000)
 }
@@ -82,22 +115,22 @@ function copy(text) {
 
 function buttons(it, {resend}) {
 	const {topic, partition, offset, value} = it
-	const end = BigInt(offset) + 1n
-	const link = new URL(href('topic', {name: topic, partition, start: offset, end, uncommitted: true}), location)
-	const button = (text, onclick) => h('button.small', {onclick: act(onclick)}, text)
+	const place = {partition: `${partition}`, start: `${offset}`, end: BigInt(offset) + 1n}
+	const link = new URL(topicHref({name: topic, ...place, uncommitted: true}), location)
+	const small = (text, onclick) => button(text, onclick, {class: 'small'})
 	const copying = (what, text) =>
-		button(`Copy ${what}`, () => {
+		small(`Copy ${what}`, () => {
 			it.status = copy(text()) ? `Copied the ${what}` : 'The browser has refused to copy'
 			setTimeout(() => redraw((it.status = null)), 3000)
 		})
 	return h(
 		'div.record-tools',
-		value && copying(value.text == null ? 'value as base64' : 'value', () => value.text ?? toBase64(value.bytes)),
+		value && copying(value.text == null ? 'value as base64' : 'value', () => value.text ?? value.bytes.toBase64()),
 		value?.decoded && copying('decoded value', () => value.decoded.text),
 		copying('record', () => jsonLine(it)),
 		copying('link', () => link.href),
-		button('Download', () => download(`${topic}-${partition}-${offset}`, [it])),
-		resend && button('Edit and send', () => resend(it)),
+		small('Download', () => download(`${topic}-${partition}-${offset}`, [it])),
+		resend && small('Edit and send', () => resend(it)),
 		h('span.muted', {role: 'status'}, it.status),
 	)
 }

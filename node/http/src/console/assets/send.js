@@ -1,79 +1,82 @@
 // The form that sends one record: a new one, or an edited copy of one that was read.
 
 import {isDenied, json, topicPath} from './api.js'
-import {encode, fromHex, hex, toBase64} from './bytes.js'
+import {encode, fromHex, hex} from './bytes.js'
 import {act, h, redraw} from './dom.js'
 import {cluster} from './health.js'
-import {capital, escapeHidden, whole} from './text.js'
-import {card, input, select} from './widgets.js'
+import {capital, whole} from './text.js'
+import {button, card, checkbox, input, row, select} from './widgets.js'
 
 const ENCODINGS = {text: 'Text', hex: 'Hex'}
-const encodings = () => ({...ENCODINGS, ...(cluster.data?.has_registry && {schema: 'JSON for a schema'})})
+const encodings = copied => ({
+	...ENCODINGS,
+	...(copied?.decoded && {own: `JSON for schema id ${copied.schemaId}`}),
+	...(cluster.data?.has_registry && {schema: 'JSON for a schema'}),
+})
 
-/** A text box would change a CR, and a one-line box any control character. */
-const encodingOf = (data, unsafe) => (data?.decoded ? 'schema' : data && (data.text == null || unsafe.test(data.text)) ? 'hex' : 'text')
-const typed = (data, encoding) => (!data ? '' : encoding === 'hex' ? hex(data.bytes) : (data.decoded ?? data).text)
-const toField = (text, encoding) => toBase64(encoding === 'hex' ? fromHex(text) : encode(text))
-const headerLine = ({name, value}) => escapeHidden(`${name}: ${value?.text ?? hex(value?.bytes ?? [])}`)
-
-/** A line that the viewer has not changed keeps the bytes of its header. */
-function parseHeader(line, originals) {
-	const nth = originals.findIndex(it => headerLine(it) === line)
-	if (nth >= 0) return originals.splice(nth, 1).map(({name, value}) => ({name, value: value && toBase64(value.bytes)}))
-	const colon = line.indexOf(':')
-	if (colon < 1) throw {message: 'write each header as name: value'}
-	return {name: line.slice(0, colon).trim(), value: toField(line.slice(colon + 1).trimStart())}
+/** The text of a key, value or header, and its encoding. A text box would change the `unsafe` characters. */
+function fieldOf(data, unsafe = /\p{Cc}/u) {
+	if (data?.decoded) return {text: data.decoded.text, as: 'own'}
+	return data && (data.text == null || unsafe.test(data.text)) ? {text: hex(data.bytes), as: 'hex'} : {text: data?.text ?? '', as: 'text'}
 }
 
-function formOf(topic, {key, value, headers = [], partition}) {
-	const [keyAs, valueAs] = [encodingOf(key, /\p{Cc}/u), encodingOf(value, /[\0-\x08\r]/)]
+const toField = (text, encoding) => (encoding === 'hex' ? fromHex : encode)(text).toBase64()
+
+function formOf(topic, record) {
+	const [key, value] = [fieldOf(record.key), fieldOf(record.value, /[\0-\x08\r]/)]
 	return {
-		key: typed(key, keyAs),
-		keyAs,
-		hasEmptyKey: key?.bytes.length === 0,
-		value: typed(value, valueAs),
-		valueAs,
-		isNull: value === null,
+		key: key.text,
+		keyAs: key.as,
 		keySubject: `${topic}-key`,
+		hasEmptyKey: record.key?.bytes.length === 0,
+		value: value.text,
+		valueAs: value.as,
 		valueSubject: `${topic}-value`,
-		copiedKey: key,
+		isNull: record.value === null,
 		message: '',
-		headers: headers.map(headerLine).join('\n'),
-		originals: headers,
-		to: String(partition ?? ''),
+		headers: (record.headers ?? []).map(it => ({name: it.name, ...fieldOf(it.value), ...(!it.value && {as: 'null'})})),
+		to: String(record.partition ?? ''),
 	}
 }
 
-/** A key or value for version 3 of the API. JSON stays as it was typed, so that no number is rounded. */
-function dataOf(name, text, encoding, schema) {
-	if (encoding !== 'schema') return JSON.stringify({type: 'BINARY', data: toField(text, encoding)})
+/** The key or the value for version 3 of the API. JSON stays as it was typed, so that no number is rounded. */
+function dataOf(name, form, copied, message) {
+	const [text, encoding] = [form[name], form[`${name}As`]]
+	const binary = data => JSON.stringify({type: 'BINARY', data})
+	if (encoding in ENCODINGS) return binary(toField(text, encoding))
+	// Another encoding of the same key could choose another partition.
+	if (encoding === 'own' && text === copied.decoded.text) return binary(copied.bytes.toBase64())
 	try {
 		JSON.parse(text)
 	} catch (error) {
 		throw {message: `the ${name} is not JSON: ${error.message}`}
 	}
+	const schema = encoding === 'own' ? {schema_id: copied.schemaId} : {subject: form[`${name}Subject`], message}
 	return `{"data":${text},${JSON.stringify({type: 'DECODED', ...schema}).slice(1)}`
 }
 
-/** A copied key keeps its bytes. A newer schema would give it another id, and so another partition. */
-function keyOf({key, keyAs, hasEmptyKey, keySubject, copiedKey}) {
-	if (keyAs === 'schema' && key === copiedKey?.decoded?.text) return dataOf('key', hex(copiedKey.bytes), 'hex')
-	return key || hasEmptyKey ? dataOf('key', key, keyAs, {subject: keySubject}) : null
+function bodyOf(form, record) {
+	const key = form.key || form.hasEmptyKey ? dataOf('key', form, record.key) : null
+	const value = form.isNull ? null : dataOf('value', form, record.value, form.message || null)
+	const headers = form.headers.map(({name, text, as}) => ({name, value: as === 'null' ? null : toField(text, as)}))
+	return `{"key":${key},"value":${value},${JSON.stringify({partition_id: form.to || null, headers}).slice(1)}`
 }
 
-function bodyOf(form) {
-	const originals = [...form.originals]
-	const lines = form.headers.split('\n').filter(it => it.trim())
-	const schema = {subject: form.valueSubject, message: form.message || null}
-	const value = form.isNull ? null : dataOf('value', form.value, form.valueAs, schema)
-	const rest = {partition_id: form.to || null, headers: lines.flatMap(it => parseHeader(it, originals))}
-	return `{"key":${keyOf(form)},"value":${value},${JSON.stringify(rest).slice(1)}`
-}
+const headerRow = (it, nth, all) =>
+	row(
+		input('Header', it, 'name'),
+		input('Its value', it, 'text', {disabled: it.as === 'null'}),
+		select('Header is', it, 'as', {...ENCODINGS, null: 'Null'}),
+		button('Remove', () => all.splice(nth, 1)),
+	)
 
 /** Returns the form's `view`, which takes the number of partitions. `sent` runs after a record is written. */
 export function sendForm(topic, sent, record = {}) {
 	const form = formOf(topic, record)
 	let [outcome, isBusy, isPlaced] = [null, false, false]
+	/** The form as it was last written. Only another button writes that again. */
+	let last = null
+	const isWritten = () => last === JSON.stringify(form)
 	const copied = {...form}
 
 	/** The copied partition belongs to the copied key. One that the viewer has typed stays. */
@@ -84,12 +87,14 @@ export function sendForm(topic, sent, record = {}) {
 
 	async function send() {
 		if (isBusy) return
+		const typed = JSON.stringify(form)
 		;[outcome, isBusy] = [['muted', 'Sending…'], true]
 		try {
-			const options = {method: 'POST', headers: {'Content-Type': 'application/json'}, body: bodyOf(form)}
+			const options = {method: 'POST', headers: {'Content-Type': 'application/json'}, body: bodyOf(form, record)}
 			const {id} = cluster.data ?? (await json('/ui/api/cluster'))
 			const written = await json(`/v3/clusters/${id}${topicPath(topic)}/records`, {}, options)
 			outcome = ['good', `Written to partition ${written.partition_id} at offset ${whole(written.offset)}`]
+			last = typed
 			sent()
 		} catch (error) {
 			const advice = isDenied(error) ? `; this needs the right WRITE on topic ${topic}` : ''
@@ -105,26 +110,34 @@ export function sendForm(topic, sent, record = {}) {
 			null,
 			h(
 				'form.send',
-				{key: record.offset, onsubmit: act(send), oninput: act(place)},
+				{key: `${record.partition} ${record.offset}`, onsubmit: act(() => isWritten() || send()), oninput: act(place)},
 				input('Value', form, 'value', {rows: 5, disabled: form.isNull, placeholder: 'Text or JSON, sent as typed'}),
 				h(
 					'div.send-more',
 					input('Key', form, 'key', {placeholder: form.hasEmptyKey ? 'Empty' : 'None'}),
 					input('Partition', form, 'to', {class: 'short', type: 'number', min: 0, max: count - 1, placeholder: 'By key'}),
-					input('Headers', form, 'headers', {rows: 2, placeholder: 'name: value'}),
+					h(
+						'div.stack',
+						form.headers.map(headerRow),
+						h(
+							'div',
+							button('Add a header', () => form.headers.push({name: '', ...fieldOf()})),
+						),
+					),
 				),
 				h(
 					'footer',
-					h('button.primary', 'Send'),
-					select('Value is', form, 'valueAs', encodings()),
+					h('button.primary', {'aria-disabled': String(isWritten())}, 'Send'),
+					select('Value is', form, 'valueAs', encodings(record.value)),
 					form.valueAs === 'schema' && [
 						input('Value subject', form, 'valueSubject'),
 						input('Protobuf message', form, 'message', {placeholder: 'The first'}),
 					],
-					select('Key is', form, 'keyAs', encodings()),
+					select('Key is', form, 'keyAs', encodings(record.key)),
 					form.keyAs === 'schema' && input('Key subject', form, 'keySubject'),
-					input('Null value (tombstone)', form, 'isNull', {type: 'checkbox'}),
+					checkbox('Null value (tombstone)', form, 'isNull'),
 					h('span.outcome', {role: 'status', class: outcome?.[0]}, outcome?.[1]),
+					isWritten() && button('Send again', event => event.detail > 1 || send()),
 				),
 			),
 		)

@@ -2,6 +2,7 @@
 
 import {act, h} from './dom.js'
 import {whole} from './text.js'
+import {button} from './widgets.js'
 
 const PAGE_SIZE = 50
 const COLLATOR = new Intl.Collator('en', {numeric: true})
@@ -11,14 +12,14 @@ export function pager(page, pageSize, count, turn) {
 	if (count <= pageSize) return null
 	const last = Math.ceil(count / pageSize) - 1
 	// A disabled button would lose the focus.
-	const button = (text, to) => h('button', {'aria-disabled': String(to === page), onclick: act(() => turn(to))}, text)
+	const go = (text, to) => button(text, () => turn(to), {'aria-disabled': String(to === page)})
 	return h(
 		'footer.pager',
 		h('span.muted', `${whole(page * pageSize + 1)}–${whole(Math.min(count, (page + 1) * pageSize))} of ${whole(count)}`),
-		button('First', 0),
-		button('Previous', Math.max(0, page - 1)),
-		button('Next', Math.min(last, page + 1)),
-		button('Last', last),
+		go('First', 0),
+		go('Previous', Math.max(0, page - 1)),
+		go('Next', Math.min(last, page + 1)),
+		go('Last', last),
 	)
 }
 
@@ -59,7 +60,7 @@ export function table(state, columns, rows, key, whenEmpty) {
 	const row = it =>
 		h(
 			'tr',
-			{key: key(it)},
+			{key: getter(key)(it)},
 			columns.map(column => h('td', {class: classOf(column)}, column.cell(it))),
 		)
 	return [
@@ -81,16 +82,19 @@ export function table(state, columns, rows, key, whenEmpty) {
 	]
 }
 
+/** A row's value is a function of it, or the name of its field. */
+const getter = value => (typeof value === 'string' ? it => it[value] : value)
+
 /** A column of numbers that can be sorted. */
-export const numbers = (title, value, format = whole, more = {}) => ({
-	title,
-	isNumber: true,
-	sort: value,
-	cell: it => format(value(it)),
-	...more,
-})
+export function numbers(title, value, format = whole, more) {
+	const sort = getter(value)
+	return {title, isNumber: true, sort, cell: it => format(sort(it)), ...more}
+}
 
 /** A column of text that can be sorted. */
-export const words = (title, value, more = {}) => ({title, sort: value, cell: value, ...more})
+export const words = (title, value, more) => ({title, sort: getter(value), cell: getter(value), ...more})
 
 export const MINOR = {isMinor: true}
+
+/** A column of numbers that a narrow window hides. */
+export const minor = (title, value, format) => numbers(title, value, format, MINOR)

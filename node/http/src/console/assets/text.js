@@ -49,16 +49,23 @@ export function dateTime(ms) {
 
 export const clock = ms => dateTime(ms).slice(11, 19)
 
-const DATE = /^\d{4}-\d\d-\d\d/
+const TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(Z|[+-]\d\d:?\d\d)?)?$/
 
 /** A typed position as the API takes it. A time without a zone is local, like the times that the console shows. */
 export function toPosition(typed) {
 	const text = typed.trim()
-	const time = DATE.test(text) && new Date(text.length > 10 ? text.replace(' ', 'T') : `${text}T00:00`)
-	return time >= 0 && time ? time.toISOString() : text.replaceAll(',', '')
+	if (/^-?\d{1,3}(,\d{3})+$/.test(text)) return text.replaceAll(',', '')
+	if (!/^\d{4}-/.test(text)) return text
+	const [, day, minute = '00:00', second = '', zone = ''] = text.match(TIME) ?? []
+	const time = Date.parse(`${day}T${minute}${second}${zone}`)
+	// A browser moves 30 February, and an hour that the clocks skip, to a later time.
+	const read = zone ? new Date(`${day}T${minute}Z`).toJSON()?.replace('T', ' ') : dateTime(time)
+	if (time >= 0 && read.startsWith(`${day} ${minute}`)) return new Date(time).toISOString()
+	throw {message: `there is no time ${text}; write one as 2030-01-31 12:00`}
 }
 
-export const fromPosition = text => (DATE.test(text) ? dateTime(Date.parse(text) || -1).replace(/\.000$/, '') : text)
+/** The inverse of toPosition. */
+export const fromPosition = text => (new Date(text).toJSON() === text ? dateTime(Date.parse(text)).replace(/\.000$/, '') : text)
 export const brokerNames = ids => `${ids.length > 1 ? 'brokers' : 'broker'} ${ids.join(', ')}`
 
 /** Sorted numbers as ranges, such as "0–3, 7". Those beyond the first ranges are only counted. */

@@ -5,18 +5,19 @@ import {configsCard} from './configs.js'
 import {action} from './dialog.js'
 import {act, focusSoon, h} from './dom.js'
 import {groupList} from './groups.js'
-import {fullDiskBadge, troubleBadge, troubleRank} from './health.js'
+import {fullDiskBadge, troubleBadge, troubleRank, troubleTone, worstOf} from './health.js'
 import {latest, rates, record, samples} from './history.js'
 import {legend, replicas} from './map.js'
 import {Poll} from './poll.js'
+import {topicHref} from './record-list.js'
 import {recordsTab} from './records.js'
 import {sendForm} from './send.js'
-import {MINOR, numbers, table, words} from './table.js'
+import {minor, numbers, table, words} from './table.js'
 import {tailTab} from './tail.js'
 import {compact, distance, duration, size, total, whole} from './text.js'
 import {deleteTopic, editConfig, growTopic, trimTopic} from './topic-actions.js'
 import {endSeries, mirrorBadge} from './topics.js'
-import {card, gaps, heading, href, loaded, notice, partitionLink, ranking, stats} from './widgets.js'
+import {card, gaps, heading, href, inAddress, loaded, notice, partitionLink, ranking, stats} from './widgets.js'
 
 const TABS = {records: 'Records', tail: 'Live tail', partitions: 'Partitions', groups: 'Consumers', configs: 'Configs'}
 
@@ -32,12 +33,12 @@ function partitionsTab(name) {
 			cell: it => (!it.trouble && fullDiskBadge(it.replicas)) || troubleBadge(it.trouble),
 		}),
 		{title: 'Replicas', cell: replicas},
-		numbers('Start', it => it.start, whole, MINOR),
-		numbers('Last stable', it => it.stable, whole, MINOR),
-		numbers('End', it => it.end),
-		numbers('Size', it => it.bytes, size, MINOR),
+		minor('Start', 'start'),
+		minor('Last stable', 'stable'),
+		numbers('End', 'end'),
+		minor('Size', 'bytes', size),
 	]
-	const archived = [numbers('Archived to', it => it.archived_end, whole, MINOR), numbers('Archived', it => it.archived_bytes, size, MINOR)]
+	const archived = [minor('Archived to', 'archived_end'), minor('Archived', 'archived_bytes', size)]
 	const view = ({partitions, archive}) => [
 		h(
 			'div.panels',
@@ -67,7 +68,7 @@ function figures(name, {partitions, configs, archive}) {
 			'Partitions',
 			whole(partitions.length),
 			troubled ? `${whole(troubled)} with trouble` : `replication factor ${partitions[0].replicas.length}`,
-			troubled && 'warn',
+			troubleTone(worstOf(partitions.map(it => it.trouble))),
 		],
 		['Records', whole(distance(sum(partitions, 'start'), sum(partitions, 'end'))), configs && kept],
 		['Size', size(asNumber(sum(partitions, 'bytes'))), archive ? 'on the disk of one replica' : 'of one replica'],
@@ -86,13 +87,13 @@ export function topicPage(first) {
 	}
 	const poll = new Poll('topic', {query: () => ({name}), received})
 	const count = () => poll.data.partitions.length
-	const [display, groups] = [{keys: 'auto', values: 'auto'}, groupList(name)]
+	const [display, groups] = [inAddress({}, {keys: 'auto', values: 'auto'}), groupList(name)]
 	const tabs = {
 		records: recordsTab(name, display),
 		tail: tailTab(name, display, count),
 		partitions: partitionsTab(name),
 		groups: {open: () => groups.poll.start(), close: () => groups.poll.stop(), view: groups.view},
-		configs: {view: configsCard(config => editConfig(name, config))},
+		configs: {view: configsCard(config => editConfig(name, poll.data, config))},
 	}
 	let [current, query, isOpen, form] = [null, null, false, null]
 
@@ -115,7 +116,7 @@ export function topicPage(first) {
 		form = sendForm(name, refresh, original)
 		focusSoon('.send textarea', false)
 	}
-	const tab = ([id, text]) => h('a', {href: href('topic', {name, tab: id}), 'aria-current': id === current && 'page'}, text)
+	const tab = ([id, text]) => h('a', {href: topicHref({name, tab: id}), 'aria-current': id === current && 'page'}, text)
 	const content = data => [
 		data.mirror_of &&
 			notice('plain', `This topic copies ${data.mirror_of}. It takes no other records until `, h('code', 'seedlog mirror promote'), '.'),
@@ -129,9 +130,9 @@ export function topicPage(first) {
 		const onclick = act(() => (form ? (form = null) : compose()))
 		const tools = poll.data?.is_internal === false && [
 			!poll.data.mirror_of && h('button', {onclick, 'aria-expanded': String(form != null)}, 'Send a record'),
-			action('Add partitions', () => growTopic(name, count())),
+			action('Add partitions', () => growTopic(name, poll.data)),
 			action('Trim', () => trimTopic(name)),
-			action('Delete', () => deleteTopic(name)),
+			action('Delete', () => deleteTopic(name, poll.data)),
 		]
 		const beside = mirrorBadge(poll.data)
 		return [heading(name, {parent: [['Topics', href('topics')]], beside, tools}), loaded(poll, content)]

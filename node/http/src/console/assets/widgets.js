@@ -6,6 +6,22 @@ import {UNKNOWN, capital, whole} from './text.js'
 
 /** The address of a page. Names are in its query, where any text is safe. */
 export const href = (page, query) => `#/${page}${query ? `?${new URLSearchParams(query)}` : ''}`
+export const addressQuery = () => new URLSearchParams(location.hash.replace(/^[^?]*/, ''))
+
+/** Gives `state` fields that the address holds, so that Back, a reload and a link keep them. */
+export function inAddress(state, defaults = {filter: ''}) {
+	for (const [name, fallback] of Object.entries(defaults)) {
+		const set = value => {
+			const query = addressQuery()
+			if (value && value !== fallback) query.set(name, value)
+			else query.delete(name)
+			history.replaceState(null, '', `${location.hash.split('?')[0] || '#/'}?${query}`)
+		}
+		Object.defineProperty(state, name, {enumerable: true, get: () => addressQuery().get(name) ?? fallback, set})
+	}
+	return state
+}
+
 export const topicLink = name => h('a.name', {href: href('topic', {name})}, name)
 export const partitionHref = (topic, index) => href('partition', {topic, index})
 export const partitionLink = ({topic, index}) => h('a.name', {href: partitionHref(topic, index)}, `${topic}/${index}`)
@@ -16,17 +32,19 @@ export const muted = (...content) => h('span.muted', content)
 export const empty = (title, hint) => h('div.empty', h('strong', title), hint && h('p', hint))
 export const notice = (tone, ...content) => h('p.notice', {class: tone, role: 'status'}, content)
 export const field = (label, control) => h('label.field', h('span', label), control)
+export const button = (text, onclick, props) => h('button', {type: 'button', onclick: act(onclick), ...props}, text)
 export const row = (...fields) => h('div.row', fields)
 export const brokerLink = (id, text = `Broker ${id}`) => h('a', {href: href('broker', {id})}, text)
 
 /** A labelled control that edits `form[name]`. With `rows` it has several lines. */
 export function input(label, form, name, props = {}) {
-	if (props.type === 'checkbox') {
-		const onchange = act(event => (form[name] = event.target.checked))
-		return h('label.check', h('input', {...props, checked: Boolean(form[name]), onchange}), label)
-	}
 	const control = {key: name, spellcheck: 'false', autocomplete: 'off', ...props, ...bind(form, name)}
 	return field(label, h(props.rows ? 'textarea' : 'input', control))
+}
+
+export function checkbox(label, form, name) {
+	const onchange = act(event => (form[name] = event.target.checked))
+	return h('label.check', {key: name}, h('input', {type: 'checkbox', checked: Boolean(form[name]), onchange}), label)
 }
 
 /** `options` has a text for each value, as an object or as pairs. */
@@ -69,9 +87,18 @@ export function heading(title, {parent, beside, tools} = {}) {
 	)
 }
 
-/** A box that edits `state.filter`. The key / moves the focus to it. */
+/** A box that edits `state.filter`, and turns to the first page. The key / moves the focus to it. */
 export const filterBox = (state, label, changed) =>
-	h('input.filter', {type: 'search', placeholder: label, 'aria-label': label, spellcheck: 'false', ...bind(state, 'filter', changed)})
+	h('input.filter', {
+		type: 'search',
+		placeholder: label,
+		'aria-label': label,
+		spellcheck: 'false',
+		...bind(state, 'filter', () => {
+			state.page = 0
+			changed?.()
+		}),
+	})
 
 export const meter = (share, tone) =>
 	h('span.meter', {class: tone, 'aria-hidden': 'true', vars: {share: `${Math.min(100, share * 100 || 0)}%`}})

@@ -219,3 +219,24 @@ fn filters_of_searches_and_tails_test_decoded_records_and_others_keep_their_byte
     );
     assert_eq!(tail.next().1["value"], json!({"id": 8999, "note": null}));
 }
+
+#[test]
+fn eight_bytes_are_a_number_unless_they_name_a_deleted_schema() {
+    let site = Site::new("registry-deleted");
+    let (_broker, webs) = brokers(&site, 1, "");
+    let web = &webs[0];
+    let id = register(web, "t-value", "\"string\"");
+    let framed = id << 24 | i64::from_be_bytes(*b"\0\0\0\0\0\x04ab");
+    let numbers = [framed, 42, 1_799_035_610_613];
+    let encoded = numbers.map(|it| json!(BASE64_STANDARD.encode(it.to_be_bytes())));
+    web.post("/topics/t?format=binary", values(&encoded)).ok();
+    assert_eq!(read(web, "t", "decoded")[0]["value"], "ab");
+    for path in ["/subjects/t-value", "/subjects/t-value?permanent=true"] {
+        delete(web, path).ok();
+    }
+    let errors = column(&read(web, "t", "binary_decoded"), "schema_error");
+    assert!(
+        errors[0].is_string() && errors[1].is_null() && errors[2].is_null(),
+        "{errors}"
+    );
+}
