@@ -100,7 +100,7 @@ stage power all_but_pages "power cuts on the real broker, and its flushes by the
 power() {
   broker
   logged power timeout 900 bash .ci/power/run "${@:2}"
-  images=$(sed -nE 's/^ +(synced|moving|paced|through|opted-out|transactions): ([0-9]+) images .*/\2/p' "$scratch/power" | awk '{n += $1} END {print n + 0}')
+  images=$(sed -nE 's/^ +(synced|moving|paced|through|missing-sync|transactions): ([0-9]+) images .*/\2/p' "$scratch/power" | awk '{n += $1} END {print n + 0}')
   counted "$1" "$images" images
 }
 

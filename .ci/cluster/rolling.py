@@ -26,7 +26,8 @@ NAMED_LISTENERS_SINCE = 4
 TRANSACTIONS_SINCE = 5
 TIMEOUTS_SINCE = 6
 SHARE_GROUPS_SINCE = 7
-BACKOFF_SINCE = NEWEST = 8
+BACKOFF_SINCE = 8
+NEWEST = 10
 SESSION = "broker.session.timeout.ms"
 ALTER_CONFIGS, BROKER = 33, 4
 
@@ -60,7 +61,7 @@ class Rollout:
         wait_until("the committed records alone", lambda: self.seedlog(reading).stdout == self.committed)
 
     def work(self) -> subprocess.CompletedProcess[str]:
-        return self.seedlog("consume imports --queue workers --until-end")
+        return self.seedlog("consume imports --queue workers --until-end --accept-loss")
 
     def drain_queue(self) -> None:
         """The share group gets each committed record once, whichever builds have served the earlier ones."""

@@ -24,7 +24,7 @@ FLAGS = (
     "--config log.scrubber.backoff.ms=500 --config group.initial.rebalance.delay.ms=0"
 ).split()
 # These alerts look back for minutes, so they outlast their cause.
-SLOW = ("SeedlogRequestErrors", "SeedlogSlowSyncs", "SeedlogQueueRecordsDiscarded")
+SLOW = ("SeedlogRequestErrors", "SeedlogSlowSyncs", "SeedlogDeadLetters", "SeedlogQueueRecordsDiscarded")
 
 
 class Node:
@@ -248,11 +248,14 @@ def a_certificate_that_expires(prometheus: Prometheus) -> None:
 
 def a_discarded_job(prometheus: Prometheus) -> None:
     seedlog("produce jobs", "job\n")
-    seedlog("group config mailers share.delivery.count.limit=1")
+    seedlog("group config printers share.delivery.count.limit=1")
+    attempt("consume jobs --queue printers -n 1 --exec false")
+    prometheus.wait_for_alert("SeedlogDeadLetters")
+    seedlog("group config mailers share.delivery.count.limit=1 errors.deadletterqueue.topic.name=")
     attempt("consume jobs --queue mailers -n 1 --exec false")
     logged(NODES, "queue_records_discarded", group="mailers", topic="jobs", records=1, cause="delivery_limit")
     prometheus.wait_for_alert("SeedlogQueueRecordsDiscarded")
-    held("a job that is given up without a dead letter")
+    held("a job that is given up, with and without a dead letter")
 
 
 def no_targets() -> None:

@@ -5,8 +5,8 @@ power.py BROKER [--images N] [--seed N]
 Records every file system call of a broker under load, builds the disks that a power cut at the very
 moment of an answer may leave, starts the broker on each, and looks for everything that had been
 promised by then. The same at every moment of a start that moves partitions to another number of
-shards, while appends to segments are written back in slices, and while batches are written through. And on a topic that opted out of
-syncing it must lose records: else this harness sees nothing.
+shards, while appends to segments are written back in slices, and while batches are written through. And with a planted missing sync
+it must lose records: else this harness sees nothing.
 """
 import argparse
 import collections
@@ -19,6 +19,7 @@ import sys
 import tempfile
 import threading
 import time
+import types
 
 import disk
 import promises
@@ -121,7 +122,7 @@ def read_back(port, topic):
 
 
 def judge(binary, image, root, topic, owed, options):
-    """Start the broker on an image: (what is missing there or None, whether it warned of losses)."""
+    """Start the broker on an image: what is missing there, or None."""
     with tempfile.TemporaryDirectory(dir=MEMORY) as work:
         data, log = os.path.join(work, "data"), os.path.join(work, "log")
         os.mkdir(data)
@@ -129,13 +130,11 @@ def judge(binary, image, root, topic, owed, options):
         try:
             process, port = start(binary, data, log, options=options)
         except AssertionError as failure:
-            return str(failure), False
+            return str(failure)
         try:
-            missing = owed.missing(*read_back(port, topic))
-            with open(log + ".err", "rb") as errors:
-                return missing, b"opted out of syncing" in errors.read()
+            return owed.missing(*read_back(port, topic))
         except Exception as failure:  # a broker that hangs or answers nonsense has lost what it owes
-            return repr(failure), False
+            return repr(failure)
         finally:
             process.send_signal(signal.SIGKILL)
             process.wait(30)
@@ -199,12 +198,12 @@ class Cuts:
                     self.skipped += 1
                 continue
             options = with_shards(self.shards(number), self.ring)
-            missing, warned = judge(self.binary, image, self.root, self.topic, owed, options)
+            missing = judge(self.binary, image, self.root, self.topic, owed, options)
             with self.lock:
                 self.images += 1
                 self.styles[style] += 1
                 if missing:
-                    self.lost.append((number, style, missing, warned))
+                    self.lost.append((number, style, missing))
 
     def run(self, count):
         points = self.points()
@@ -250,7 +249,7 @@ class PacedAppends(Cuts):
         events = [it for it in self.events if not (it.name == "fdatasync" and it.path.endswith(".log"))]
         image, _ = disk.Model(events, self.root).cut(1 << 61, None, "nothing")
         owed = promises.Owed(self.promised, self.promised)
-        missing, _ = judge(self.binary, image, self.root, self.topic, owed, with_shards(SHARDS, self.ring))
+        missing = judge(self.binary, image, self.root, self.topic, owed, with_shards(SHARDS, self.ring))
         assert missing, "segments that were never synced lost nothing: the harness is wrong"
         print(f"   {self.topic}: {len(self.model.written_back)} slices; without their syncs: {missing}")
 
@@ -269,9 +268,27 @@ class WrittenThrough(Cuts):
         for ending in ".log", ".seal":
             events = [it for it in self.events if not (it.name == "fdatasync" and it.path.endswith(ending))]
             image, _ = disk.Model(events, self.root).cut(1 << 61, None, "nothing")
-            missing, _ = judge(self.binary, image, self.root, self.topic, owed, with_shards(SHARDS, self.ring))
+            missing = judge(self.binary, image, self.root, self.topic, owed, with_shards(SHARDS, self.ring))
             assert missing, f"{ending} files that were never synced lost nothing: the harness is wrong"
         print(f"   {self.topic}: {len(syncs)} syncs of segments; without those of their rows: {missing}")
+
+
+class MissingSync(Cuts):
+    """The control: cuts of a broker that answers before it syncs its journal. Each sync of a journal takes effect only with the next."""
+
+    def check_model(self):
+        super().check_model()
+        for path, file in self.model.names.items():
+            if path.endswith(".ring") and "shard-" in path:
+                pairs = zip(file.syncs, file.syncs[1:])
+                file.syncs = [types.SimpleNamespace(start=it.start, end=later.end, result=it.result) for it, later in pairs]
+
+
+def control(binary, seed):
+    lost = campaign(binary, "missing-sync", SMALL_SEGMENTS, 30, seed, 200, kind=MissingSync)
+    gone = [(style, missing) for _, style, missing in lost if missing.endswith("is gone")]
+    assert gone, f"a missing sync lost no record, so the harness is wrong: {lost[:3]}"
+    print(f"   missing-sync: as it must, e.g. {gone[0][0]}: {gone[0][1]}")
 
 
 def follow(events, later):
@@ -321,15 +338,9 @@ def main():
     lost += campaign(args.binary, "moving", SMALL_SEGMENTS, args.images // 5, args.seed, 100, moves=[SHARDS + 1, 1])
     lost += campaign(args.binary, "paced", LARGE_SEGMENTS, args.images // 5, args.seed, 1200, kind=PacedAppends)
     lost += campaign(args.binary, "through", LARGE_SEGMENTS, args.images // 2, args.seed, 800, kind=WrittenThrough)
-    for number, style, missing, _ in lost[:10]:
+    for number, style, missing in lost[:10]:
         print(f"   image {number} ({style}): {missing}")
-    opted_out = [*SMALL_SEGMENTS, ("flush.messages", "1000000")]
-    expected = campaign(args.binary, "opted-out", opted_out, 30, args.seed, 200)
-    assert expected, "a topic that is not synced lost nothing: the harness is wrong"
-    for number, style, missing, warned in expected:
-        assert missing.endswith("is gone") and missing.startswith("partition"), f"image {number} ({style}): {missing}"
-        assert warned, f"image {number} ({style}): {missing}, and the broker did not say so"
-    print(f"   opted-out: as it must, e.g. {expected[0][1]}: {expected[0][2]}")
+    control(args.binary, args.seed)
     sys.exit(1 if lost else 0)
 
 

@@ -3,13 +3,13 @@ import os
 import random
 import sys
 
-from power import SMALL_SEGMENTS, campaign
+from power import SMALL_SEGMENTS, campaign, control
 
 if __name__ == "__main__":
     binary, seed = os.path.abspath(sys.argv[1]), int(sys.argv[2]) if sys.argv[2:] else random.randrange(1 << 32)
     print(f"   seed {seed}")
-    lost = campaign(binary, "synced", SMALL_SEGMENTS, images=60, seed=seed, rounds=300)
+    # Kafka's config for fewer syncs must have no effect.
+    configs = [*SMALL_SEGMENTS, ("flush.messages", "1000000")]
+    lost = campaign(binary, "synced", configs, images=60, seed=seed, rounds=300)
     assert not lost, lost[:10]
-    unsynced = [*SMALL_SEGMENTS, ("flush.messages", "1000000")]
-    lost = campaign(binary, "opted-out", unsynced, images=30, seed=seed, rounds=200)
-    assert lost, "a topic that is not synced lost nothing, so the campaign above proves nothing"
+    control(binary, seed)

@@ -157,6 +157,7 @@ fn records() -> Vec<(&'static str, Record)> {
                     key: "retention.ms".into(),
                     value: "5".into(),
                 }],
+                ..TopicRecord::default()
             }),
         ),
         (

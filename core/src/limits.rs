@@ -86,6 +86,8 @@ pub struct Limits {
     /// journal takes only their headers. 0 turns that off. A lower threshold costs more syncs, which pays only on a
     /// fast disk.
     pub through_bytes: u64,
+    /// A frame stays in the journal's file for at most about twice this time.
+    pub wipe_ms: u64,
     /// The bytes of groups, members and offsets, beyond which nothing is added. The default holds 2.5 million offsets.
     pub group_bytes: u64,
     /// The bytes of transactional ids and their partitions at the coordinators. Beyond this, the oldest ids without an
@@ -159,6 +161,7 @@ impl Limits {
         tail_batches: 200_000,
         tail_bytes: 48 << 20,
         through_bytes: 512 << 10,
+        wipe_ms: 120_000,
         group_bytes: 512 << 20,
         transaction_bytes: 128 << 20,
         session_partitions: 400_000,
@@ -191,6 +194,7 @@ impl Limits {
     pub fn all(&self) -> Vec<(&'static str, u64)> {
         let mut all = self.list().to_vec();
         all.push(("max.transaction.bytes", self.transaction_bytes));
+        all.push(("journal.wipe.ms", self.wipe_ms));
         all
     }
 

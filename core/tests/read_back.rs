@@ -200,6 +200,7 @@ fn topic(configs: &[(&str, &str)]) -> [Record; 3] {
             id: PARTITION.topic,
             name: "a".into(),
             configs: configs.collect(),
+            ..TopicRecord::default()
         }),
         Record::Partitions(PartitionsRecord {
             topic: PARTITION.topic,

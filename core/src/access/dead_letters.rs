@@ -2,9 +2,7 @@
 //!
 //! Whoever names a dead letter topic must be able to write to it, and to create it if it is missing. A group may read
 //! other topics later, so the controller stores who that client is. A letter has a copy only of a record that this client
-//! may read.
-
-use std::collections::BTreeMap;
+//! may read. The default topic is the broker's own, and its letters have no copies.
 
 use super::rights::Rights;
 use crate::api::AclOperation::{Create, Read, Write};
@@ -14,7 +12,8 @@ use crate::authorizer::Authorizer;
 use crate::error_code::ErrorCode;
 use crate::image::dead_letters::{self, COPIES_RECORDS, SETTER, TOPIC, TOPIC_ENABLED};
 use crate::image::quote::Quote;
-use crate::image::{ConfigEntry, DeadLetterConfig, Image};
+use crate::image::record::value_of;
+use crate::image::{ConfigEntry, DEAD_LETTERS_TOPIC, DeadLetterConfig, DeadLetterConfigs, Image};
 use crate::planted::Knobs;
 
 fn configs_of<'a>(image: &'a Image, group: &str) -> &'a [ConfigEntry] {
@@ -36,7 +35,7 @@ fn topic_after<'a>(image: &'a Image, changes: &'a ConfigChanges) -> Option<&'a s
             .as_deref()
             .map(str::trim)
             .filter(|it| !it.is_empty()),
-        None => dead_letters::topic(configs_of(image, &changes.resource_name)),
+        None => dead_letters::named_topic(configs_of(image, &changes.resource_name)),
     }
 }
 
@@ -120,7 +119,7 @@ pub fn withhold_copies(
     let image = rights.image();
     let configs = configs_of(image, group);
     // The writer may still have older configs, whose setter is no longer stored.
-    if dead_letters::topic(configs).is_none() || !dead_letters::copies_records(configs) {
+    if !dead_letters::copies_records(configs) {
         return partitions.iter_mut().for_each(|it| it.records.clear());
     }
     let setter = dead_letters::setter(configs);
@@ -142,6 +141,9 @@ fn refusal(image: &Image, group: &[ConfigEntry], topic: &str) -> Option<String> 
         let is_refused = !dead_letters::takes_letters(known.configs());
         return is_refused.then(|| format!("the topic has {TOPIC_ENABLED}=false"));
     }
+    if topic == DEAD_LETTERS_TOPIC {
+        return None;
+    }
     let (setter, knobs) = (dead_letters::setter(group), Knobs::default());
     let authorizer = Authorizer::new(image.security(), &setter, &knobs);
     let why = if !dead_letters::creates_topics(image.cluster_configs()) {
@@ -159,19 +161,25 @@ fn refusal(image: &Image, group: &[ConfigEntry], topic: &str) -> Option<String> 
     Some(format!("the topic does not exist, and {why}"))
 }
 
-impl DeadLetterConfig {
-    /// Returns the config of each group that names a topic, by group id.
-    pub fn all(image: &Image) -> BTreeMap<String, DeadLetterConfig> {
-        let each = image.group_configs().iter().filter_map(|(id, set)| {
-            let topic = dead_letters::topic(set)?;
-            let config = DeadLetterConfig {
+impl DeadLetterConfigs {
+    /// Returns the configs in this metadata.
+    pub fn of(image: &Image) -> DeadLetterConfigs {
+        let config_of = |set: &[ConfigEntry]| {
+            dead_letters::topic(image.level(), set).map(|topic| DeadLetterConfig {
                 topic: topic.into(),
                 copies_records: dead_letters::copies_records(set),
                 partitions: image.named(topic).map_or(0, |(_, it)| it.partitions()),
                 refusal: refusal(image, set, topic),
-            };
-            Some((id.clone(), config))
-        });
-        each.collect()
+            })
+        };
+        let groups = image.group_configs().iter();
+        let named = groups.filter(|(_, set)| value_of(set, TOPIC).is_some());
+        DeadLetterConfigs {
+            named: named
+                .map(|(id, set)| (id.clone(), config_of(set)))
+                .collect(),
+            // A broker that has had no share group need not look for letters.
+            default: config_of(&[]).filter(|_| image.has_share_groups()),
+        }
     }
 }

@@ -186,6 +186,7 @@ impl Guarded for DescribeShareGroupOffsetsRequest {
     type Kept = Box<Undescribed>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        self.wants_dead_letters &= rights.identity().principal == Principal::BROKER;
         let mut kept = Box::new(Undescribed::default());
         kept.groups = remove(&mut self.groups, |it| {
             let error = rights.require(Describe, Group, &it.group_id).err()?;

@@ -135,7 +135,7 @@ impl Guarded for CreateTopicsRequest {
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         Verdict::each(&mut self.topics, |it| {
             if is_reserved(&it.name) && rights.identity().principal != Principal::BROKER {
-                let why = "this name is reserved for the schema registry";
+                let why = "this name is reserved for the broker";
                 return Some(it.refused(ErrorCode::InvalidTopic, why));
             }
             // A restore can read any archive in the store, whatever the ACLs of its topic say.

@@ -84,6 +84,9 @@ schema! {
         members: Vec<DescribedShareMember>;
         /// See [`super::MetadataResponse::operations`].
         operations: i32 = OPERATIONS_OMITTED, kafka("authorized_operations");
+        /// Seedlog's own: whether the group has Kafka's defaults for its start and its isolation. DescribeConfigs cannot
+        /// tell, because only the coordinator knows when the group was created.
+        has_kafka_defaults: bool, tag(OWN_TAG);
     }
 
     /// A member of a share group.

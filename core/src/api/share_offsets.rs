@@ -13,6 +13,9 @@ schema! {
         groups: Vec<ShareOffsetsQuery>;
         /// Whether the response has the lag (KIP-1226).
         wants_lag: bool, implied_since(1);
+        /// Seedlog's own, for the broker's writer of dead letters: the response lists the queues with dead letters, of all
+        /// groups that this broker coordinates.
+        wants_dead_letters: bool, tag(OWN_TAG);
     }
 
     /// The queues of one group to describe.

@@ -68,7 +68,7 @@ pub enum ShardEvent {
         /// The number of blocks that were cut.
         blocks: u64,
     },
-    /// The last stop was unclean and a topic had opted out of syncing, so it may have lost acknowledged records.
+    /// An older build has crashed while `flush.messages` let it skip syncs, so it may have lost acknowledged records.
     LossyRestart,
     /// A stored range cannot be read, and is marked as damaged.
     FaultyRange {

@@ -164,6 +164,8 @@ schema! {
         value: Option<QueueValue>;
         /// Without a stored value: whether the partition was added after the group had begun on its topic.
         is_added: bool, tag(0);
+        /// Whether the group has Seedlog's defaults for its start and its isolation.
+        has_safe_defaults: bool, tag(1);
     }
 
     /// The offsets that consumers can read in one partition.

@@ -47,4 +47,6 @@ pub struct JournalReport {
     pub used_bytes: u64,
     /// The present size of the ring, which may grow.
     pub size_bytes: u64,
+    /// Whether old frames are due to be erased from the file, and are still there.
+    pub is_wiping: bool,
 }

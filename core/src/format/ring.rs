@@ -56,8 +56,6 @@ pub struct BlockSpec {
     pub tail: u64,
     /// See [`BlockHeader::proof`].
     pub proof: Proof,
-    /// See [`BlockHeader::unsynced_acks`].
-    pub unsynced_acks: bool,
     /// See [`BlockHeader::incarnation`].
     pub incarnation: u64,
     /// See [`BlockPlace::written_ms`].
@@ -99,8 +97,7 @@ pub struct BlockHeader {
     pub tail: u64,
     /// The checkpoint entries that replace those blocks.
     pub proof: Proof,
-    /// Later blocks may hold batches that were acknowledged without a sync, for a topic that opted out. A clean stop
-    /// ends with a block that clears this.
+    /// Later blocks may hold batches that were acknowledged without a sync. Only older builds set this.
     pub unsynced_acks: bool,
     /// See [`BlockPlace::written_ms`].
     pub written_ms: i64,
@@ -396,7 +393,7 @@ impl Ring {
             attested: self.durable_seq,
             tail: spec.tail,
             proof: spec.proof,
-            unsynced_acks: spec.unsynced_acks,
+            unsynced_acks: false,
             written_ms: spec.written_ms,
         };
         let pages = header.pages();

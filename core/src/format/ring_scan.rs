@@ -41,8 +41,10 @@ pub struct Recovered {
     /// could supply just the sectors that such a block lacks, and the next start would then find records that this one
     /// did not.
     pub torn_pages: Vec<u64>,
-    /// A topic that opted out of syncing may have lost its last acknowledged records.
+    /// See [`BlockHeader::unsynced_acks`].
     pub unsynced_acks: bool,
+    /// The pages of the ring that may hold frames, whether their blocks are live or not.
+    pub written_pages: Vec<u64>,
     /// The copies of the file header that are damaged or name too few pages, the worst first.
     pub stale_headers: Vec<u64>,
 }
@@ -213,6 +215,12 @@ fn payload<'a>(
 ) -> impl Iterator<Item = Bytes> + use<'a> {
     let at = page * PAGE + BLOCK_HEADER as u64;
     file.slices(at..at + u64::from(header.payload))
+}
+
+/// Whether a page has only zeroes, apart from a block header.
+fn is_blank(page: &[u8]) -> bool {
+    let from = BlockHeader::decode(page).map_or(0, |_| BLOCK_HEADER);
+    [0; PAGE as usize].starts_with(&page[from..])
 }
 
 fn is_whole(file: &Pieces, header: &BlockHeader, page: u64) -> bool {
@@ -425,7 +433,9 @@ fn assemble(
     }
     out.synced(chain.attested);
     let last = chain.live.last().map(|(block, _)| block);
+    let is_written = |page: &u64| !is_blank(&file.page(*page));
     Ok(Recovered {
+        written_pages: (FIRST_PAGE..out.capacity()).filter(is_written).collect(),
         ring: out,
         blocks,
         torn: chain.torn,

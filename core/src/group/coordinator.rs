@@ -297,6 +297,15 @@ impl<'a> PendingDecision<'a> {
                 let groups = it.groups.iter().map(describe).collect();
                 Response::ShareGroupDescribe(ShareGroupDescribeResponse { groups })
             }
+            // The response is only a hint. It waits for no commit, so a partition that is stuck holds up no other.
+            Request::DescribeShareGroupOffsets(it) if it.wants_dead_letters => {
+                let image = self.context.turn.image;
+                let all = self.hard.all().iter();
+                let groups = all
+                    .filter_map(|(id, it)| it.share.dead_letters(image, id))
+                    .collect();
+                Response::DescribeShareGroupOffsets(DescribeShareGroupOffsetsResponse { groups })
+            }
             Request::DescribeShareGroupOffsets(it) => {
                 let groups = it.groups.iter().map(|query| {
                     self.with(&query.group_id, true, |group, step| {

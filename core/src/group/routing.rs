@@ -69,6 +69,12 @@ fn split_groups<T>(
         .collect()
 }
 
+fn to_all(request: &Request, partitions: u32) -> BTreeMap<u32, Request> {
+    (0..partitions)
+        .map(|index| (index, request.clone()))
+        .collect()
+}
+
 /// Splits a request into one request for each partition of `__consumer_offsets` that it concerns.
 pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
     match request {
@@ -106,6 +112,9 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
             |it| it,
             |groups| Request::ShareGroupDescribe(ShareGroupDescribeRequest { groups, ..it }),
         ),
+        Request::DescribeShareGroupOffsets(ref it) if it.wants_dead_letters => {
+            to_all(&request, partitions)
+        }
         Request::DescribeShareGroupOffsets(it) => split_groups(
             it.groups,
             partitions,
@@ -126,13 +135,11 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
             |groups| Request::DeleteGroups(DeleteGroupsRequest { groups }),
         ),
         Request::ListGroups(ListGroupsRequest { states, types }) => {
-            let request = Request::ListGroups(ListGroupsRequest {
-                states: bounded(states),
-                types: bounded(types),
-            });
-            (0..partitions)
-                .map(|index| (index, request.clone()))
-                .collect()
+            let [states, types] = [states, types].map(bounded);
+            to_all(
+                &Request::ListGroups(ListGroupsRequest { states, types }),
+                partitions,
+            )
         }
         request => {
             let index = partition_of(group_of(&request).unwrap_or_default(), partitions);

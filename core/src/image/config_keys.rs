@@ -58,9 +58,9 @@ keys! {
     "file.delete.delay.ms" Long "60000" "log.segment.delete.delay.ms"
         "No effect: the broker removes files as soon as recovery no longer needs them.";
     "flush.messages" Long "1" "log.flush.interval.messages"
-        "1 syncs before every acknowledgement. With more, a crash of the machine may lose so many records.";
+        "No effect: the broker syncs every record before it acknowledges it.";
     "flush.ms" Long NEVER "log.flush.interval.ms"
-        "How long an acknowledged record may wait for its sync, where flush.messages lets it wait.";
+        "No effect: no acknowledged record waits for its sync.";
     "follower.replication.throttled.replicas" List "" ""
         "The followers, as * or a list of partition:broker, that catch up at no more than follower.replication.throttled.rate.";
     "index.interval.bytes" Int "4096" "log.index.interval.bytes" "No effect: every batch is in the index.";

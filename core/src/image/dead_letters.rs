@@ -1,7 +1,10 @@
 //! The configs of dead letters (KIP-1191): those of a share group, of its dead letter topic and of the cluster.
 
+use std::collections::BTreeMap;
+
 use super::config_keys::{Key, Kind};
-use super::record::{ConfigEntry, value_of};
+use super::internal_topics::DEAD_LETTERS_TOPIC;
+use super::record::{ConfigEntry, QUEUE_DEFAULTS_SINCE, value_of};
 use crate::config::boolean;
 use crate::principal::{Identity, Principal};
 
@@ -60,15 +63,27 @@ pub(crate) fn takes_letters(topic: &[ConfigEntry]) -> bool {
     !is_off(topic, TOPIC_ENABLED)
 }
 
-/// The dead letter topic in the configs of a group.
-pub(crate) fn topic(group: &[ConfigEntry]) -> Option<&str> {
+/// The dead letter topic of the groups that do not set [`TOPIC`], at this feature level.
+pub(crate) fn default_topic(level: i16) -> Option<&'static str> {
+    (level >= QUEUE_DEFAULTS_SINCE).then_some(DEAD_LETTERS_TOPIC)
+}
+
+/// The dead letter topic of the group with these configs. An empty name turns its letters off.
+pub(crate) fn topic(level: i16, group: &[ConfigEntry]) -> Option<&str> {
+    value_of(group, TOPIC).map_or(default_topic(level), |_| named_topic(group))
+}
+
+/// The dead letter topic that the configs of a group name.
+pub(crate) fn named_topic(group: &[ConfigEntry]) -> Option<&str> {
     value_of(group, TOPIC)
         .map(str::trim)
         .filter(|it| !it.is_empty())
 }
 
+/// Whether the group's letters have copies. All teams share the default topic, so it gets none.
 pub(crate) fn copies_records(group: &[ConfigEntry]) -> bool {
-    value_of(group, COPIES_RECORDS).is_some_and(|it| boolean(COPIES_RECORDS, it) == Ok(true))
+    named_topic(group).is_some()
+        && value_of(group, COPIES_RECORDS).is_some_and(|it| boolean(COPIES_RECORDS, it) == Ok(true))
 }
 
 /// Names a config in a message. No user knows [`SETTER`].
@@ -96,7 +111,6 @@ pub(crate) fn setter(group: &[ConfigEntry]) -> Identity {
 
 /// Where the dead letters of a share group go (KIP-1191).
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DeadLetterConfig {
     /// `errors.deadletterqueue.topic.name`.
     pub topic: String,
@@ -106,4 +120,24 @@ pub struct DeadLetterConfig {
     pub partitions: u32,
     /// Why the broker may neither write to that topic nor create it, if that is so.
     pub refusal: Option<String>,
+}
+
+/// Where the dead letters of all share groups go.
+#[derive(Clone, Debug, Default)]
+pub struct DeadLetterConfigs {
+    /// The groups that set `errors.deadletterqueue.topic.name`, perhaps to nothing.
+    pub(crate) named: BTreeMap<String, Option<DeadLetterConfig>>,
+    pub(crate) default: Option<DeadLetterConfig>,
+}
+
+impl DeadLetterConfigs {
+    /// The config of this group, if it has dead letters.
+    pub fn get(&self, group: &str) -> Option<&DeadLetterConfig> {
+        self.named.get(group).unwrap_or(&self.default).as_ref()
+    }
+
+    /// Whether no group can have a dead letter.
+    pub fn is_empty(&self) -> bool {
+        self.default.is_none() && self.named.is_empty()
+    }
 }

@@ -11,17 +11,24 @@ pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// [`Identity::BROKER`]: crate::principal::Identity::BROKER
 pub const SCHEMAS_TOPIC: &str = "__seedlog_schemas";
 
-/// Kafka's `Topic.INTERNAL_TOPICS`, and the registry's.
-const INTERNAL_TOPICS: [&str; 4] = [
-    OFFSETS_TOPIC,
-    TRANSACTIONS_TOPIC,
-    "__share_group_state",
-    SCHEMAS_TOPIC,
-];
+/// The dead letter topic of all share groups that name none. Only the broker creates it and writes to it, so a group's
+/// letters need no right, create no further topic, and reach no topic of a user.
+pub const DEAD_LETTERS_TOPIC: &str = "__seedlog_dead_letters";
+
+/// The topics that a client inside the broker creates and writes to.
+const OWN_TOPICS: [&str; 2] = [SCHEMAS_TOPIC, DEAD_LETTERS_TOPIC];
+
+/// Kafka's `Topic.INTERNAL_TOPICS`.
+const KAFKAS_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"];
 
 /// Whether no client may write to the topic of this name. Clients hide such topics from listings.
 pub(crate) fn is_internal(name: &str) -> bool {
-    INTERNAL_TOPICS.contains(&name)
+    KAFKAS_TOPICS.contains(&name) || is_own(name)
+}
+
+/// Whether a client inside the broker writes to the topic of this name.
+pub(crate) fn is_own(name: &str) -> bool {
+    OWN_TOPICS.contains(&name)
 }
 
 /// Replaces '.' with '_', because metric names do not distinguish them. Two topics must not have the same folded name
@@ -30,7 +37,9 @@ pub fn fold_name(name: &str) -> String {
     name.replace('.', "_")
 }
 
-/// Whether a topic of this name would be [`SCHEMAS_TOPIC`], or collide with it.
+/// Whether a topic of this name would be one of [`OWN_TOPICS`], or collide with it.
 pub(crate) fn is_reserved(name: &str) -> bool {
-    name.len() == SCHEMAS_TOPIC.len() && fold_name(name) == SCHEMAS_TOPIC
+    OWN_TOPICS
+        .iter()
+        .any(|it| name.len() == it.len() && fold_name(name) == *it)
 }

@@ -6,6 +6,7 @@
 pub(crate) mod acls;
 pub(crate) mod archives;
 pub mod balancing;
+pub(crate) mod cluster_configs;
 pub(crate) mod config_keys;
 pub(crate) mod data_loss;
 pub(crate) mod dead_letters;
@@ -27,14 +28,16 @@ pub(crate) mod tiering_config;
 pub(crate) mod topic_config;
 
 pub use archives::{Archive, ArchiveName, Archives};
+pub use cluster_configs::is_cluster_config;
 pub use config_keys::{LISTED_CONFIGS, broker_name_of};
-pub use dead_letters::DeadLetterConfig;
+pub use dead_letters::{DeadLetterConfig, DeadLetterConfigs};
 pub use group_config::GroupConfig;
-pub use internal_topics::{OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, fold_name};
-pub(crate) use internal_topics::{is_internal, is_reserved};
+pub use internal_topics::{
+    DEAD_LETTERS_TOPIC, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, fold_name,
+};
+pub(crate) use internal_topics::{is_internal, is_own, is_reserved};
 #[doc(hidden)]
 pub use mirror::{MIRROR_MEMBER_ID, MIRROR_SINCE, MIRROR_SOURCE, MirrorSource};
-pub use numeric_configs::is_cluster_config;
 pub use pointer::{Fork, Part, Pointer};
 pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{
@@ -50,7 +53,8 @@ pub use security_records::{
     SaltKeyRecord,
 };
 pub(crate) use share_config::ShareConfig;
-pub use state::{Image, Topic};
+pub use share_config::kafka_default;
+pub use state::{DEFAULT_REPLICAS, Image, Topic};
 pub use throttles::ThrottleKeys;
 pub use tiering_config::{
     ARCHIVE_ADOPTING, ARCHIVE_NAME, ARCHIVE_PARTITIONS, RESTORE_BEFORE, RESTORE_FROM,

@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use super::dead_letters;
 use super::record::{BACKOFF_SINCE, ConfigEntry, SHARE_GROUPS_SINCE, value_of};
 use crate::config::number;
 
@@ -79,9 +78,4 @@ impl NumericConfig {
         let set = value_of(configs, self.name).and_then(|it| self.parse(self.name, it).ok());
         set.unwrap_or(self.default)
     }
-}
-
-/// Whether this config is set only for the whole cluster, and not at a broker's start.
-pub fn is_cluster_config(name: &str) -> bool {
-    NumericConfig::named(name).is_some() || dead_letters::cluster_key(name).is_some()
 }

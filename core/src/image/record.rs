@@ -19,7 +19,11 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build supports. docs/upgrades.md describes each level.
-pub const LEVEL: i16 = 9;
+pub const LEVEL: i16 = 10;
+/// The level from which share groups have dead letters by default, and new ones have Seedlog's start and isolation.
+pub(crate) const QUEUE_DEFAULTS_SINCE: i16 = 10;
+/// The level from which topics grow to three replicas.
+pub(crate) const GROWTH_SINCE: i16 = 10;
 /// The level from which the metadata may hold the backoff of share groups, and all configs of KIP-1191.
 pub(crate) const BACKOFF_SINCE: i16 = 8;
 /// The level from which a topic may be tiered.
@@ -112,6 +116,10 @@ schema! {
         name: String;
         /// All configs that are set on the topic.
         configs: Vec<ConfigEntry>;
+        /// Whether the topic was created without a replication factor, where no setting gave one.
+        has_default_factor: bool, since(2);
+        /// Whether an operator has chosen fewer than three replicas since, although the cluster could hold three.
+        is_shrunk: bool, since(2);
     }
 
     /// The configs of all brokers, of one broker or of a group have changed.
@@ -340,7 +348,7 @@ macro_rules! records {
 records! {
     RegisterBroker(RegisterBrokerRecord) = 1, version(1);
     ProducerIds(ProducerIdsRecord) = 2, version(1);
-    Topic(TopicRecord) = 3, version(1);
+    Topic(TopicRecord) = 3, version(2);
     Partitions(PartitionsRecord) = 4, version(2);
     RemoveTopic(RemoveTopicRecord) = 5, version(1);
     Configs(ConfigsRecord) = 6, version(1);
@@ -369,6 +377,7 @@ impl Record {
     /// Returns the lowest feature level whose builds can read this record.
     pub fn level(&self) -> i16 {
         let configs = match self {
+            Record::Topic(it) if it.has_default_factor || it.is_shrunk => return GROWTH_SINCE,
             Record::Topic(it) if it.is_mirror() => return MIRROR_SINCE,
             Record::Topic(it) => &it.configs[..],
             Record::Configs(it) if it.is_of_archives() => return TIERING_SINCE,
@@ -491,6 +500,7 @@ mod tests {
                 id,
                 name: "a".into(),
                 configs: configs.clone(),
+                ..TopicRecord::default()
             }),
             Record::Partitions(PartitionsRecord {
                 topic: id,

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use super::cluster_configs::{ISOLATION_OF_ALL, QUEUE_KEYS, START_OF_ALL};
 use super::config_keys::{Key, Kind};
 use super::dead_letters;
 use super::numeric_configs::*;
 use super::quote::Quote;
-use super::record::{BACKOFF_SINCE, SHARE_GROUPS_SINCE, value_of};
+use super::record::{BACKOFF_SINCE, QUEUE_DEFAULTS_SINCE, SHARE_GROUPS_SINCE, value_of};
 use super::state::Image;
+use crate::api::{SOURCE_CLUSTER, SOURCE_DEFAULT};
 use crate::config::{boolean, number};
+use crate::ids::PartitionId;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 const ISOLATION: &str = "share.isolation.level";
@@ -28,7 +31,44 @@ pub(crate) static SHARE_NUMBERS: [NumericConfig; 7] = [
     SHARE_SESSION,
 ];
 
-/// The configs that only a group has.
+/// The cluster's config that is the default of this config of a group.
+fn cluster_key_for(name: &str) -> Option<&'static Key> {
+    let is_its = |it: &&Key| it.name.strip_prefix("group.") == Some(name);
+    QUEUE_KEYS.iter().find(is_its)
+}
+
+/// The synonyms (name, value, source) from which a new group inherits one of [`SHARE_KEYS`], before Kafka's default.
+pub(crate) fn inherited<'a>(
+    image: &'a Image,
+    name: &'a str,
+) -> Vec<(&'a str, Option<&'a str>, i8)> {
+    match cluster_key_for(name) {
+        _ if name == dead_letters::TOPIC => {
+            vec![(
+                name,
+                dead_letters::default_topic(image.level()),
+                SOURCE_DEFAULT,
+            )]
+        }
+        Some(key) if image.level() >= QUEUE_DEFAULTS_SINCE => vec![
+            (
+                key.name,
+                value_of(image.cluster_configs(), key.name),
+                SOURCE_CLUSTER,
+            ),
+            (key.name, Some(key.default), SOURCE_DEFAULT),
+        ],
+        _ => Vec::new(),
+    }
+}
+
+/// The default of this config for a group that has Kafka's defaults, if other groups have another.
+pub fn kafka_default(name: &str) -> Option<&'static str> {
+    cluster_key_for(name)?;
+    Some(SHARE_KEYS.iter().find(|it| it.name == name)?.default)
+}
+
+/// The other configs of a share group, with Kafka's defaults.
 pub(crate) const SHARE_KEYS: [Key; 6] = [
     Key::new(
         ASSIGNMENT_INTERVAL,
@@ -58,13 +98,13 @@ pub(crate) const SHARE_KEYS: [Key; 6] = [
         dead_letters::TOPIC,
         Kind::Text,
         "",
-        "The topic for records that are rejected or reach the delivery limit. Its name begins with errors.deadletterqueue.topic.name.prefix.",
+        "The topic for records that are rejected or reach the delivery limit. Its name begins with errors.deadletterqueue.topic.name.prefix. With an empty name they are discarded.",
     ),
     Key::new(
         dead_letters::COPIES_RECORDS,
         Kind::Boolean,
         "false",
-        "Whether a dead letter has the key, the value and the headers of its record.",
+        "Whether a dead letter in a named topic has the key, the value and the headers of its record.",
     ),
 ];
 
@@ -146,13 +186,38 @@ pub(crate) struct ShareConfig {
 }
 
 impl ShareConfig {
-    /// Returns the effective configs of the group with this id. The group need not exist.
+    /// Returns the configs of the group with this id, for its members. The group need not exist.
     pub fn of(image: &Image, group_id: &str) -> ShareConfig {
         let set = image.group_configs().get(group_id);
-        ShareConfig::with(image, |name| value_of(set?, name))
+        ShareConfig::with(image, false, |name| value_of(set?, name))
     }
 
-    fn with<'a>(image: &Image, get: impl Fn(&str) -> Option<&'a str>) -> ShareConfig {
+    /// Returns the effective configs of a group's queue on this partition.
+    pub fn of_queue(
+        image: &Image,
+        group_id: &str,
+        id: PartitionId,
+        has_safe_defaults: bool,
+    ) -> ShareConfig {
+        let set = image.group_configs().get(group_id).map_or(&[][..], |it| it);
+        // A letter about a record of the dead letter topic would be the group's next job, and so on for ever.
+        let own = image.topic_of(id).map(|it| it.name());
+        ShareConfig {
+            has_dead_letters: dead_letters::topic(image.level(), set)
+                .is_some_and(|it| Some(it) != own),
+            ..ShareConfig::with(image, has_safe_defaults, |name| value_of(set, name))
+        }
+    }
+
+    fn with<'a>(
+        image: &'a Image,
+        has_safe_defaults: bool,
+        get: impl Fn(&str) -> Option<&'a str>,
+    ) -> ShareConfig {
+        let text = |name: &str, of_all: Key| {
+            let set = get(name).or(value_of(image.cluster_configs(), of_all.name));
+            set.or(has_safe_defaults.then_some(of_all.default))
+        };
         let number = |it: NumericConfig| {
             let own = get(it.name_in_group()).and_then(|value| it.parse("", value).ok());
             own.unwrap_or_else(|| it.value(image.cluster_configs()))
@@ -163,12 +228,13 @@ impl ShareConfig {
             lock_ms: number(SHARE_LOCK_DURATION),
             delivery_limit: number(SHARE_DELIVERY_LIMIT) as i16,
             open_max: number(SHARE_LOCKS),
-            offset_reset: get(OFFSET_RESET)
+            offset_reset: text(OFFSET_RESET, START_OF_ALL)
                 .and_then(offset_reset)
                 .unwrap_or(OffsetReset::Latest),
-            is_read_committed: get(ISOLATION).is_some_and(|it| it.trim() == "read_committed"),
+            is_read_committed: text(ISOLATION, ISOLATION_OF_ALL)
+                .is_some_and(|it| it.trim() == "read_committed"),
             may_renew: get(RENEW).is_none_or(|it| boolean(RENEW, it) != Ok(false)),
-            has_dead_letters: get(dead_letters::TOPIC).is_some_and(|it| !it.trim().is_empty()),
+            has_dead_letters: false,
             first_backoff_ms: number(SHARE_BACKOFF),
             backoff_max_ms: number(SHARE_BACKOFF_MAX),
         }
@@ -211,33 +277,35 @@ impl ShareConfig {
         }
     }
 
+    /// Validates the value of a config of a group, or of one of [`QUEUE_KEYS`].
+    pub fn validate_one(name: &str, value: &str) -> Result<(), String> {
+        let expected = match (name.trim_start_matches("group."), value.trim()) {
+            (OFFSET_RESET, it) if offset_reset(it).is_none() => {
+                "latest, earliest, or by_duration: and a duration such as PT1H"
+            }
+            (ISOLATION, it) if !["read_committed", "read_uncommitted"].contains(&it) => {
+                "read_committed or read_uncommitted"
+            }
+            (RENEW | dead_letters::COPIES_RECORDS, it) if boolean(name, it).is_err() => {
+                "true or false"
+            }
+            (ASSIGNMENT_INTERVAL, it) if it != "-1" && number(name, it, 0..=15_000).is_err() => {
+                "a number from -1 to 15000"
+            }
+            _ => {
+                let known = SHARE_NUMBERS.iter().find(|it| it.name_in_group() == name);
+                return known.map_or(Ok(()), |it| it.parse(name, value).map(drop));
+            }
+        };
+        Err(format!("{name} must be {expected}, not '{}'", Quote(value)))
+    }
+
     /// Validates the share configs among the complete configs of a group.
     pub fn validate(image: &Image, set: &BTreeMap<&str, &str>) -> Result<(), String> {
         for (name, value) in set {
-            let expected = match (*name, value.trim()) {
-                (OFFSET_RESET, it) if offset_reset(it).is_none() => {
-                    "latest, earliest, or by_duration: and a duration such as PT1H"
-                }
-                (ISOLATION, it) if !["read_committed", "read_uncommitted"].contains(&it) => {
-                    "read_committed or read_uncommitted"
-                }
-                (RENEW | dead_letters::COPIES_RECORDS, it) if boolean(name, it).is_err() => {
-                    "true or false"
-                }
-                (ASSIGNMENT_INTERVAL, it)
-                    if it != "-1" && number(name, it, 0..=15_000).is_err() =>
-                {
-                    "a number from -1 to 15000"
-                }
-                _ => {
-                    let known = SHARE_NUMBERS.iter().find(|it| it.name_in_group() == *name);
-                    known.map(|it| it.parse(name, value)).transpose()?;
-                    continue;
-                }
-            };
-            return Err(format!("{name} must be {expected}, not '{}'", Quote(value)));
+            ShareConfig::validate_one(name, value)?;
         }
-        let config = ShareConfig::with(image, |name| set.get(name).copied());
+        let config = ShareConfig::with(image, false, |name| set.get(name).copied());
         let [heartbeat, session] = [SHARE_HEARTBEAT, SHARE_SESSION].map(|it| it.name_in_group());
         if set.contains_key(heartbeat) && config.heartbeat_ms >= config.session_ms {
             return Err(format!("{heartbeat} must be below {session}"));

@@ -1,7 +1,7 @@
 //! Parses and validates a topic's configs, with Kafka's names, defaults and bounds (`TopicConfig.java`).
 
 use super::config_keys::Key;
-use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use super::internal_topics::OFFSETS_TOPIC;
 use super::mirror::{MIRROR_SOURCE, MirrorSource};
 use super::quote::Quote;
 use super::record::{ConfigEntry, TopicRecord};
@@ -47,11 +47,6 @@ pub struct TopicConfig {
     /// `message.timestamp.after.max.ms`. The default is an hour, so that a timestamp far in the future cannot keep a
     /// segment from expiring (KIP-937).
     pub after_max_ms: i64,
-    /// `flush.messages`: the number of unsynced records at which an acknowledgement waits for the sync. The default
-    /// here is 1, which syncs before every acknowledgement. With more, a machine crash may lose up to that many.
-    pub flush_messages: i64,
-    /// `flush.ms`: how long an acknowledged record may stay unsynced, if `flush.messages` allows that.
-    pub flush_ms: i64,
     /// `min.insync.replicas`.
     pub min_isr: u32,
 }
@@ -75,8 +70,6 @@ impl Default for TopicConfig {
             log_append_time: false,
             before_max_ms: i64::MAX,
             after_max_ms: 3_600_000,
-            flush_messages: 1,
-            flush_ms: i64::MAX,
             min_isr: 1,
         }
     }
@@ -96,11 +89,12 @@ impl TopicConfig {
         }
         // This overrides the defaults, and any configs that an older build let a client set on this topic.
         if topic.name == OFFSETS_TOPIC {
-            (config.compacts, config.keeps_all, config.flush_messages) = (true, true, 1);
+            config.compacts = true;
+            config.keeps_all = true;
         }
-        // The coordinators' topic has its own `cleanup.policy`. A user's older topic of this name must not be compacted.
-        if topic.name == TRANSACTIONS_TOPIC {
-            config.flush_messages = 1;
+        // A letter has no key, so a cluster that compacts by default would refuse it.
+        if topic.name == super::DEAD_LETTERS_TOPIC {
+            config.compacts = false;
         }
         // No default of the cluster may lose a change of the registry, or refuse it.
         if topic.name == super::SCHEMAS_TOPIC {
@@ -121,11 +115,6 @@ impl TopicConfig {
     pub(crate) fn is_default(entry: &ConfigEntry) -> bool {
         Key::of_broker(&entry.key)
             .is_some_and(|key| TopicConfig::default().set(key.name, &entry.value).is_ok())
-    }
-
-    /// Whether records of the topic may be acknowledged before they are synced.
-    pub fn opts_out_of_syncing(&self) -> bool {
-        self.flush_messages > 1 && self.flush_ms > 0
     }
 
     /// Returns the retention limits of a partition, in ms and in bytes. A negative value means no limit.
@@ -179,9 +168,7 @@ impl TopicConfig {
             "max.message.bytes" => self.max_message_bytes = int(0)?,
             "message.timestamp.before.max.ms" => self.before_max_ms = long(0)?,
             "message.timestamp.after.max.ms" => self.after_max_ms = long(0)?,
-            "flush.messages" => self.flush_messages = long(1)?,
             "min.insync.replicas" => self.min_isr = int(1)? as u32,
-            "flush.ms" => self.flush_ms = long(0)?,
             "message.timestamp.type" => {
                 self.log_append_time = match value.trim() {
                     "CreateTime" => false,
@@ -208,7 +195,8 @@ impl TopicConfig {
             // These are validated and ignored, because this broker works differently. Kafka Streams, Connect and
             // Terraform send some of them with every topic.
             "compression.lz4.level" => drop(number(name, value, 1, 17)?),
-            "file.delete.delay.ms" | "segment.jitter.ms" => drop(long(0)?),
+            "file.delete.delay.ms" | "flush.ms" | "segment.jitter.ms" => drop(long(0)?),
+            "flush.messages" => drop(long(1)?),
             "preallocate" => boolean(name, value)?,
             // `tiering_config.rs` reads these.
             "local.retention.ms" | "local.retention.bytes" => drop(long(-2)?),

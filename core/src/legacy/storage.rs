@@ -52,7 +52,7 @@ impl Storage {
         self.try_finish_stop()
     }
 
-    pub fn rows(&self) -> [(&'static str, usize); 7] {
+    pub fn rows(&self) -> [(&'static str, usize); 8] {
         self.pending_counts()
     }
 

@@ -84,10 +84,6 @@ pub struct Log {
     log_end: i64,
     /// The batches below this offset are durable on this broker.
     durable_end: i64,
-    /// The batches below this offset are written, and count without a sync because their topic has opted out.
-    written_end: i64,
-    /// See [`Log::opted_out_below`].
-    opted_out_below: i64,
     /// See [`Log::committed`].
     committed: i64,
     /// The number of truncations so far. Within one generation, an offset names one record.
@@ -153,14 +149,6 @@ impl Log {
     /// The path of a segment's batch index.
     pub fn index_path(&self, name: SegmentName) -> Path {
         format!("{}/{name}.seal", self.dir).into()
-    }
-
-    /// Whether batches up to `end` must be synced before they are acknowledged. Transactional batches and markers
-    /// always must: a lost batch would tear a commit, and a lost marker would leave its transaction open.
-    pub fn must_sync(&self, end: i64) -> bool {
-        !self.config.opts_out_of_syncing()
-            || end - self.durable_end >= self.config.flush_messages
-            || self.transactions.end() > self.durable_end
     }
 
     /// Frees the cached index pages.

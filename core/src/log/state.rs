@@ -114,7 +114,7 @@ impl Log {
         self.topic_seen_at
     }
 
-    /// The batches below this offset are committed, or will be as soon as they are below [`Log::counted_end`].
+    /// The batches below this offset are committed, or will be as soon as they are below [`Log::durable_end`].
     pub fn committed(&self) -> i64 {
         self.committed
     }
@@ -134,20 +134,9 @@ impl Log {
         self.synced_segments_from(0).map(|it| it.size).sum::<u64>() + self.tail.bytes()
     }
 
-    /// Batches below this offset may count without being durable, because an earlier config of the topic allowed it.
-    pub fn opted_out_below(&self) -> i64 {
-        self.opted_out_below
-    }
-
     /// The planted bugs of the shard.
     pub fn knobs(&self) -> &Knobs {
         &self.knobs
-    }
-
-    /// The end of the batches that count towards the high watermark: the durable ones, or the written ones if the topic
-    /// has opted out of syncing.
-    pub fn counted_end(&self) -> i64 {
-        self.durable_end.max(self.written_end)
     }
 
     /// The range that a reader has failed to read, and that the scrubber has yet to verify.

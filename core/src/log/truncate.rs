@@ -46,7 +46,6 @@ impl Log {
             self.epochs.retain(|(_, start)| *start < end);
         }
         self.durable_end = self.durable_end.min(end);
-        self.written_end = self.written_end.min(end);
         if !planted!(self, TruncationKeepsProducers) {
             self.rebuild_producers(now_ms);
         }

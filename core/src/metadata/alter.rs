@@ -172,10 +172,9 @@ fn alter_one(
     };
     budget.change(held, ConfigEntry::bytes(name, &configs))?;
     Ok(Some(match topic {
-        Some((id, _)) => Record::Topic(TopicRecord {
-            id,
-            name: name.clone(),
+        Some((_, topic)) => Record::Topic(TopicRecord {
             configs,
+            ..topic.record().clone()
         }),
         None => Record::Configs(ConfigsRecord {
             resource_type: asked.resource_type,

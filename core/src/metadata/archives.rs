@@ -65,9 +65,9 @@ pub(super) fn check_topic(
 
 fn effective(name: &str, configs: &[ConfigEntry], for_all: &[ConfigEntry]) -> TopicConfig {
     let topic = TopicRecord {
-        id: Uuid::ZERO,
         name: name.into(),
         configs: configs.to_vec(),
+        ..TopicRecord::default()
     };
     TopicConfig::of(&topic, for_all)
 }

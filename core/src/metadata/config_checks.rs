@@ -6,14 +6,15 @@ use super::space::{Refusal, check_name, invalid_config, invalid_request};
 use crate::config::{Config, check_batch_size};
 use crate::error_code::ErrorCode;
 use crate::image::balancing::{self, BALANCING_SINCE, DECOMMISSIONING};
+use crate::image::cluster_configs::is_cluster_config;
 use crate::image::config_keys::{IGNORED_SINCE, Key, sets_ignored};
-use crate::image::numeric_configs::{NumericConfig, is_cluster_config};
+use crate::image::numeric_configs::NumericConfig;
 use crate::image::quote::Quote;
-use crate::image::record::{BACKOFF_SINCE, ConfigEntry, value_of};
+use crate::image::record::{BACKOFF_SINCE, ConfigEntry, QUEUE_DEFAULTS_SINCE, value_of};
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
 use crate::image::topic_config::TopicConfig;
-use crate::image::{MIRROR_SINCE, MIRROR_SOURCE, ShareConfig, dead_letters};
+use crate::image::{MIRROR_SINCE, MIRROR_SOURCE, ShareConfig, cluster_configs, dead_letters};
 
 /// The configs that are set on a resource, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
@@ -47,10 +48,8 @@ pub(super) fn check_topic(
 ) -> Result<(), Refusal> {
     if image.is_coordinator_topic(name) {
         let policy = *set.entry("cleanup.policy").or_insert("compact");
-        if policy.trim() != "compact" || set.contains_key("flush.messages") {
-            return Err(invalid_config(format!(
-                "{name} must stay compacted, and synced before every acknowledgement"
-            )));
+        if policy.trim() != "compact" {
+            return Err(invalid_config(format!("{name} must stay compacted")));
         }
     }
     let effective = parse_topic(set)?;
@@ -89,6 +88,9 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
         let (since, checked) = match NumericConfig::named(name) {
             Some(it) => (it.since, it.parse(name, value).map(drop)),
             None if ShareConfig::has(name) => (ShareConfig::since(name), Ok(())),
+            None if cluster_configs::queue_key(name).is_some() => {
+                (QUEUE_DEFAULTS_SINCE, ShareConfig::validate_one(name, value))
+            }
             None if dead_letters::is_outside_groups(name) => {
                 (BACKOFF_SINCE, dead_letters::check(name, value))
             }

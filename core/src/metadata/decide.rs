@@ -18,9 +18,10 @@ use crate::ids::{PartitionId, Uuid};
 use crate::image::archives::Source;
 use crate::image::config_keys::LISTED_CONFIGS;
 use crate::image::quote::Quote;
+use crate::image::record::GROWTH_SINCE;
 use crate::image::{
     ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, SCHEMAS_TOPIC,
-    TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, TopicRecord, TransactionsRecord, fold_name,
+    TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, TopicRecord, TransactionsRecord, fold_name, is_own,
 };
 
 /// The most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH` (`ReplicationControlManager`). More
@@ -156,7 +157,7 @@ fn create_topics(
                     if topic.name == TRANSACTIONS_TOPIC {
                         records.push(Record::Transactions(TransactionsRecord { topic: id }));
                     }
-                    let record = topic_record(config, topic, id, configs.clone());
+                    let record = topic_record(image, config, topic, id, configs.clone());
                     let source = source.map(|it| Source { partitions, ..it });
                     let archive = archives::archive_record(image, &record, source, ids);
                     records.extend(mirrors::first_use(image, &record));
@@ -175,26 +176,37 @@ fn create_topics(
 }
 
 fn topic_record(
+    image: &Image,
     config: &Config,
     topic: &NewTopic,
     id: Uuid,
     mut configs: Vec<ConfigEntry>,
 ) -> TopicRecord {
     planted!(config, IgnoreRetentionBytes => configs.retain(|it| it.key != "retention.bytes"));
-    let name = topic.name.clone();
-    TopicRecord { id, name, configs }
+    TopicRecord {
+        id,
+        name: topic.name.clone(),
+        configs,
+        has_default_factor: image.level() >= GROWTH_SINCE
+            && chosen_factor(image, config, topic).is_none(),
+        is_shrunk: false,
+    }
+}
+
+/// Returns the replication factor that the request or a setting chooses for a new topic.
+fn chosen_factor(image: &Image, config: &Config, topic: &NewTopic) -> Option<usize> {
+    let set = config.settings.topic_defaults.replication_factor();
+    // As in Kafka, the default for topics does not apply to internal topics, since it may be low.
+    let default = set.filter(|_| !image.is_coordinator_topic(&topic.name) && !is_own(&topic.name));
+    let assigned = topic.assignments.first().map(|it| it.brokers.len());
+    assigned
+        .or(usize::try_from(topic.replication_factor).ok())
+        .or(default)
 }
 
 /// Returns the replication factor of a new topic. The caller validates it.
 fn factor_of(image: &Image, config: &Config, topic: &NewTopic) -> usize {
-    let set = config.settings.topic_defaults.replication_factor();
-    // As in Kafka, the default for topics does not apply to internal topics, since it may be low.
-    let default =
-        set.filter(|_| !image.is_coordinator_topic(&topic.name) && topic.name != SCHEMAS_TOPIC);
-    let named = usize::try_from(topic.replication_factor).ok().or(default);
-    let named = named.unwrap_or(image.default_replicas(config));
-    let assigned = topic.assignments.first();
-    assigned.map_or(named, |it| it.brokers.len())
+    chosen_factor(image, config, topic).unwrap_or(image.default_replicas(config))
 }
 
 fn new_partitions(

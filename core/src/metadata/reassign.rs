@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
 use crate::image::record::*;
-use crate::image::{Image, Topic};
+use crate::image::{DEFAULT_REPLICAS, Image, Topic};
 
 fn refuse<T>(error: ErrorCode, why: &str) -> Result<T, Refusal> {
     Err((error, why.into()))
@@ -62,7 +62,8 @@ pub(super) fn decide(
         Request::ElectLeaders(_) => request.outcome(ErrorCode::InvalidRequest, ""),
         _ => return None,
     };
-    Some((changes.records(), response))
+    let shrunk = changes.shrunk_topics();
+    Some(([shrunk, changes.records()].concat(), response))
 }
 
 /// Returns the records of moves that the controller has planned itself. Skips the moves that it would refuse a client.
@@ -85,7 +86,7 @@ pub(crate) fn begin_moves<'a>(
         };
         let name = image.topic_of(id).map_or("", Topic::name);
         changes.change(name, asked.index, |changes, topic, before| {
-            let state = changes.moved(topic, before, &asked, false)?;
+            let state = changes.moved(topic, before, &asked, true)?;
             let elected = changes.preferred(&state).ok();
             Ok(elected.filter(|it| it.target.is_empty()).unwrap_or(state))
         });
@@ -94,6 +95,31 @@ pub(crate) fn begin_moves<'a>(
 }
 
 impl Changes<'_> {
+    /// The records that keep the controller from adding the replicas again that an operator has taken away.
+    fn shrunk_topics(&self) -> Vec<Record> {
+        let image = self.image;
+        let factor = |it: &PartitionState| it.final_replicas().len().min(DEFAULT_REPLICAS);
+        let can_grow = image.placeable_ids(self.config).len() >= DEFAULT_REPLICAS;
+        let shrunk = self.states.iter().filter(|(id, after)| {
+            can_grow
+                && image
+                    .partition(**id)
+                    .is_some_and(|before| factor(after) < factor(before))
+        });
+        let mut ids = Vec::from_iter(shrunk.map(|(id, _)| id.topic));
+        ids.dedup();
+        let topics = ids.iter().filter_map(|it| image.topics().get(it));
+        let record = |it: &Topic| TopicRecord {
+            is_shrunk: true,
+            ..it.record().clone()
+        };
+        topics
+            .filter(|it| image.grows(it))
+            .map(record)
+            .map(Record::Topic)
+            .collect()
+    }
+
     fn records(self) -> Vec<Record> {
         let record = |(id, state): (PartitionId, _)| {
             Record::Partitions(PartitionsRecord {

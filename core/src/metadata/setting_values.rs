@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::image::balancing::{AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_DELAY_MS_DEFAULT};
+use crate::image::cluster_configs::cluster_key;
 use crate::image::config_keys::Key;
-use crate::image::dead_letters;
 use crate::image::numeric_configs::NumericConfig;
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
@@ -21,7 +21,7 @@ const KEEPING: [&str; 6] = [
 ];
 
 pub(super) fn default_of(name: &str) -> String {
-    let key = Key::of_broker(name).or(dead_letters::cluster_key(name));
+    let key = Key::of_broker(name).or(cluster_key(name));
     match (name, key, NumericConfig::named(name)) {
         (_, Some(key), _) => key.default.into(),
         (_, _, Some(it)) => it.default.to_string(),

@@ -182,13 +182,6 @@ impl Replica {
         self.commit()
     }
 
-    /// Records that the log is written below `end`, for a topic that opts out of syncing. Returns whether the high
-    /// watermark moved.
-    pub(crate) fn made_written(&mut self, end: Position) -> bool {
-        self.log.made_written(end);
-        self.commit()
-    }
-
     /// Calls [`Log::append`] with the leader's epoch. Fails unless this broker leads.
     pub(crate) fn append(
         &mut self,
@@ -272,17 +265,14 @@ impl Replica {
             log.start() <= high_watermark,
             "{id:?}: log start above watermark"
         );
-        // A topic that opts out of syncing may expose up to `flush.messages` records that are not durable.
-        let unsynced = high_watermark - log.durable_end();
-        let allowed = match log.config().opts_out_of_syncing() {
-            true => log.config().flush_messages - 1,
-            // The other voters can form a majority without this one.
-            false if self.role.rule() == CommitRule::Majority => log.end() - log.durable_end(),
-            false => 0,
+        // The other voters can form a majority without this one.
+        let held = match self.role.rule() {
+            CommitRule::Majority => log.end(),
+            CommitRule::InSync => log.durable_end(),
         };
         assert!(
-            unsynced <= allowed || high_watermark <= log.opted_out_below(),
-            "{id:?}: {unsynced} records below the watermark are not durable"
+            high_watermark <= held,
+            "{id:?}: records below the watermark are not durable"
         );
         log.check();
     }

@@ -188,7 +188,7 @@ impl Role {
             let is_in_log = leader.ends().all(|end| end <= own.end());
             assert!(is_in_log, "a follower counts beyond the leader's log end");
         }
-        let held = own.counted_end();
+        let held = own.durable_end();
         let by_role = match (&self.state, self.rule) {
             (State::Offline | State::Quarantined, _) => 0,
             (State::Follower { verified, .. }, _) => held.min(*verified),

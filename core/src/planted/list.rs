@@ -59,8 +59,6 @@ bugs! {
     ForgetPartitionBeforeRemovalSync = 107, [ClusterSeeds, Seeds], "The shard forgets a deleted partition before its removal is durable.";
     CarriedBatchInOldBlock = 108, [Test("a_partition_that_cannot_be_written_shows_before_its_tail_is_too_large_to_be_carried")], "The first batch of a carried tail still counts in its old block.";
     RingGrowsBeforeFile = 110, [Test("a_journal_that_cannot_grow_refuses_batches_and_does_not_halt")], "The journal uses new pages before its file has grown.";
-    UnsyncedBlockIsDurable = 111, [ClusterSeeds, Seeds], "A journal block that was not synced counts as durable.";
-    FlushOneRecordLate = 112, [ClusterSeeds, Seeds], "A topic with flush.messages is synced one record late.";
     FailedWriteBehindKeepsSegments = 113, [ClusterSeeds, Seeds], "A failed write-behind does not roll back its segment list.";
     UnblockedConnectionNotScheduled = 114, [ClusterSeeds, Seeds], "A connection that waited for its socket is not scheduled again.";
     ClosedConnectionStaysParked = 115, [ClusterSeeds, Seeds], "The requests of a closed connection stay parked.";
@@ -81,7 +79,6 @@ bugs! {
     SkipOrphanScanWithoutTail = 141, [ClusterSeeds, Seeds], "A start skips the orphan scan of a partition that has no tail.";
     UnlinkReusedSegmentName = 142, [Test("a_start_sets_aside_a_segment_whose_name_an_older_manifest_marks_for_removal")], "A start removes the files that a manifest marks for removal although a later segment may have reused the name.";
     AcceptShortJournalFile = 143, [ClusterSeeds, Seeds], "Recovery accepts a journal file that is shorter than its header says.";
-    AppendPostponesFlush = 144, [ClusterSeeds, Seeds], "Every batch of a topic with flush.ms postpones the flush.";
     FetchExceedsMaxBytes = 145, [ClusterSeeds, Seeds], "A fetch across shards returns more than its maximum bytes.";
     TimestampLookupCurrentEpoch = 146, [ClusterSeeds, Seeds], "A lookup by timestamp returns the current leader epoch, not the record's.";
     FetchWaitsAtSegmentEnd = 147, [ClusterSeeds, Seeds], "A fetch that ends at a segment boundary waits for more.";
@@ -183,6 +180,7 @@ bugs! {
     OldCheckpointFileDroppedEarly = 425, [ClusterSeeds, Seeds], "Compaction of the checkpoint log gives up the older file too early.";
     CheckpointFileNameNotSynced = 426, [ClusterSeeds, Seeds], "The directory entry of a new checkpoint file is not synced.";
     JournalFreedBeforeManifestSync = 427, [ClusterSeeds, Seeds], "The journal frees blocks before their manifests are synced.";
+    JournalWipedBeforeItIsFreed = 993, [ClusterSeeds], "The journal wipes blocks before a durable block has freed them.";
     IgnoreCheckpointChecksum = 428, [ClusterSeeds, Seeds], "Recovery does not verify the checksum of the checkpoint log.";
     RetentionSkipsIdlePartition = 429, [ClusterSeeds, Seeds], "Retention never checks a partition again unless it changes.";
     OldFramesApplyAfterReturn = 430, [ClusterSeeds, Seeds], "Frames from before a partition left the shard apply when it returns.";

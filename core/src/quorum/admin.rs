@@ -9,12 +9,12 @@ use crate::ids::NodeId;
 use crate::image::balancing::{BALANCING_SINCE, is_balancing};
 use crate::image::mirror::{MIRROR_FEATURE, MIRROR_SINCE};
 use crate::image::numeric_configs::NumericConfig;
-use crate::image::record::{BACKOFF_SINCE, TIERING_SINCE};
+use crate::image::record::{BACKOFF_SINCE, QUEUE_DEFAULTS_SINCE, TIERING_SINCE};
 use crate::image::{
     FEATURE, LEVEL, LevelRecord, MemberRecord, Record, SHARE_FEATURE, SHARE_GROUPS_SINCE, Security,
     ShareConfig, TRANSACTION_FEATURE, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, UnregisterRecord,
 };
-use crate::image::{Image, dead_letters};
+use crate::image::{Image, cluster_configs, dead_letters};
 use crate::metadata::brokers;
 
 type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
@@ -183,9 +183,7 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
             it.node.0
         ));
     }
-    let is_lost =
-        |it: &Record| matches!(it, Record::Topic(_) | Record::Configs(_)) && it.level() > level;
-    if level < image.level() && image.records().iter().any(is_lost) {
+    if level < image.level() && loses_configs(image, level) {
         return refuse(format!(
             "level {level} takes only the defaults of segment.jitter.ms, preallocate, local.retention.* and remote.log.*: delete those configs first"
         ));
@@ -196,11 +194,21 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
     Ok(records)
 }
 
+/// Whether the metadata would still have configs that a build of this level cannot read, after a downgrade to it.
+fn loses_configs(image: &Image, level: i16) -> bool {
+    let mut lowered = image.clone();
+    lowered.apply(&[Record::Level(LevelRecord { level })], image.offset());
+    let is_lost =
+        |it: &Record| matches!(it, Record::Topic(_) | Record::Configs(_)) && it.level() > level;
+    lowered.records().iter().any(is_lost)
+}
+
 /// A config of share groups or a timeout that is set, and that this level lacks.
 fn newer_config(image: &Image, level: i16) -> Option<&str> {
     let since = |name: &str| match NumericConfig::named(name) {
         Some(it) => it.since,
         None if ShareConfig::has(name) => ShareConfig::since(name),
+        None if cluster_configs::queue_key(name).is_some() => QUEUE_DEFAULTS_SINCE,
         None if dead_letters::is_outside_groups(name) => BACKOFF_SINCE,
         None => 0,
     };

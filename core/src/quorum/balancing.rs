@@ -1,5 +1,5 @@
-//! Decides what the controller changes by itself: it drains and removes decommissioning nodes, and rebalances if
-//! `auto.replica.rebalance.enable` is set.
+//! Decides what the controller changes by itself: it drains and removes decommissioning nodes, adds replicas to the topics
+//! that grow, and rebalances if `auto.replica.rebalance.enable` is set.
 //!
 //! Every step follows from the metadata and the heartbeats, so a new controller continues where the last one stopped. Only
 //! the time for which a broker has been fenced begins again.
@@ -11,7 +11,7 @@ use super::voters;
 use crate::api::{AddRaftVoterRequest, RemoveRaftVoterRequest, Request};
 use crate::balance::{Broker, BrokerState, Partition, Planner};
 use crate::ids::{NodeId, PartitionId};
-use crate::image::{Image, MemberRecord, PartitionState, Record};
+use crate::image::{DEFAULT_REPLICAS, Image, MemberRecord, PartitionState, Record};
 use crate::metadata::{reassign, removal};
 use crate::time::Instant;
 
@@ -40,6 +40,8 @@ pub struct Balancing {
     fenced_since: BTreeMap<NodeId, Instant>,
     /// The metadata offset and the brokers for which the last plan was empty.
     idle_at: Option<(i64, Vec<Broker>)>,
+    /// The metadata offset at which no topic had to grow.
+    grown_at: Option<i64>,
 }
 
 impl Balancing {
@@ -54,7 +56,10 @@ impl Balancing {
         self.due_at = now.plus_millis(INTERVAL_MS);
         if !image.is_rebalancing() {
             self.fenced_since.clear();
-            return None;
+            if self.grown_at == Some(image.changed_at()) || !has_topics_to_grow(view) {
+                self.grown_at = Some(image.changed_at());
+                return None;
+            }
         }
         let brokers = image.members().values().filter(|it| it.is_broker);
         let seen = (
@@ -111,6 +116,15 @@ fn is_healthy(view: &View, node: NodeId) -> bool {
         && status.is_none_or(|it| !it.is_unfit)
 }
 
+/// Whether the cluster has the brokers for a replica that a growing topic lacks.
+fn has_topics_to_grow(view: &View) -> bool {
+    let image = view.image;
+    let growing = image.topics().values().filter(|it| image.grows(it));
+    let mut ranges = growing.flat_map(|it| it.ranges());
+    image.placeable_ids(view.turn.config).len() >= DEFAULT_REPLICAS
+        && ranges.any(|it| it.state.final_replicas().len() < DEFAULT_REPLICAS)
+}
+
 fn partitions(image: &Image) -> impl Iterator<Item = (usize, PartitionId, &PartitionState)> {
     let topics = image.topics().iter().enumerate();
     topics.flat_map(|(nth, (&topic, it))| {
@@ -141,9 +155,14 @@ fn plan(view: &View, brokers: &[Broker], most: usize) -> Vec<Record> {
         return Vec::new();
     }
     let mut planner = Planner::new(brokers.to_vec(), model.collect(), moves_max);
-    for (index, (_, _, state)) in all.iter().enumerate() {
-        if state.leader != NodeId::NONE {
-            planner.place(index, state.final_replicas().len());
+    for (index, (_, id, state)) in all.iter().enumerate() {
+        let factor = state.final_replicas().len();
+        // An operator's move ends first.
+        let grows = factor < DEFAULT_REPLICAS
+            && state.target.is_empty()
+            && image.topic_of(*id).is_some_and(|it| image.grows(it));
+        if state.leader != NodeId::NONE && !(grows && planner.place(index, DEFAULT_REPLICAS)) {
+            planner.place(index, factor);
         }
     }
     // A rolling restart must move nothing.

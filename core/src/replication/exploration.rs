@@ -306,6 +306,7 @@ fn explored(records: usize, changes: i32, bug: u16) -> Result<usize, String> {
                 id: ID.topic,
                 name: "t".into(),
                 configs,
+                ..TopicRecord::default()
             }),
         ],
         0,

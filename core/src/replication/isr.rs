@@ -272,7 +272,7 @@ impl InSync {
         in_sync.extend(followers.map(|it| (*it, server.progress(turn, replica, *it))));
         let progress = |node| match in_sync.iter().find(|(it, _)| *it == node) {
             Some((_, progress)) => *progress,
-            None if node == me => Some(own(log.counted_end())),
+            None if node == me => Some(own(log.durable_end())),
             None => server.progress(turn, replica, node),
         };
         let lacks = |wanted: Progress| {

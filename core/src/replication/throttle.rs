@@ -23,9 +23,17 @@ fn rate_at(turn: &Turn, keys: ThrottleKeys, node: NodeId) -> Option<u64> {
 }
 
 fn rebalance_rate(turn: &Turn) -> Option<u64> {
-    let rate = balancing::number(turn.image.cluster_configs(), REBALANCE_RATE);
-    let image = turn.image;
-    rate.or_else(|| image.is_rebalancing().then_some(REBALANCE_RATE_DEFAULT))
+    balancing::number(turn.image.cluster_configs(), REBALANCE_RATE)
+}
+
+/// Whether the partition is moving to more replicas, and its topic is one that the controller grows.
+fn is_growing(turn: &Turn, id: PartitionId) -> bool {
+    let state = turn.image.partition(id);
+    state.is_some_and(|it| it.target.len() > it.former_replicas().len())
+        && turn
+            .image
+            .topic_of(id)
+            .is_some_and(|it| turn.image.grows(it))
 }
 
 fn is_added(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
@@ -52,8 +60,10 @@ pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
 pub struct Throttle {
     /// This shard's share of its broker's rate, if one is set, and the config keys of this direction.
     rate: Option<(u64, ThrottleKeys)>,
-    /// This shard's share of the rate for replicas that a reassignment adds, if one applies.
-    rebalance_rate: Option<u64>,
+    /// This shard's share of the rate for replicas that a reassignment adds.
+    rebalance_rate: u64,
+    /// Whether that rate applies to every reassignment, and not only to topics that grow.
+    has_all_moves: bool,
     /// The metadata offset at which the rates were read.
     offset: i64,
     /// When all charged bytes are paid for. `rest` is the debt below one millisecond, in bytes * 1,000.
@@ -74,8 +84,11 @@ impl Throttle {
         // New metadata releases all partitions, because a replica that has joined the ISR must not delay commits.
         let is_new = std::mem::replace(&mut self.offset, image.changed_at()) != image.changed_at();
         if is_new {
-            let [rate, rebalance_rate] = [rate_at(turn, keys, config.node), rebalance_rate(turn)]
-                .map(|rate| rate.map(|it| it.div_ceil(config.shards.max(1).into())));
+            let share = |rate: u64| rate.div_ceil(config.shards.max(1).into());
+            let rate = rate_at(turn, keys, config.node).map(share);
+            let set = rebalance_rate(turn);
+            let rebalance_rate = share(set.unwrap_or(REBALANCE_RATE_DEFAULT));
+            self.has_all_moves = set.is_some() || image.is_rebalancing();
             if (rate, rebalance_rate) != (self.rate.map(|(it, _)| it), self.rebalance_rate) {
                 self.rebalance_rate = rebalance_rate;
                 (self.rate, self.paid_at, self.rest) = (rate.map(|it| (it, keys)), Instant(0), 0);
@@ -98,7 +111,9 @@ impl Throttle {
             let topic = turn.image.topic_of(id);
             topic.is_some_and(|it| keys.names(it.configs(), id.index, turn.config.node))
         });
-        let added = self.rebalance_rate.filter(|_| is_added(turn, id, follower));
+        let is_slowed =
+            is_added(turn, id, follower) && (self.has_all_moves || is_growing(turn, id));
+        let added = is_slowed.then_some(self.rebalance_rate);
         let rate = named.map(|(rate, _)| rate).or(added)?;
         (!turn.image.partition(id)?.isr.contains(&follower)).then_some(rate)
     }

@@ -18,7 +18,7 @@ use crate::contract::{OpenRange, QueueReport, QueueSave, QueueSaved, QueueValue}
 use crate::datagrams::Backoff;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::image::{ShareConfig, dead_letters};
+use crate::image::ShareConfig;
 use crate::partition::Replica;
 use crate::quorum::SESSION_MS;
 use crate::seed::Stream;
@@ -94,6 +94,8 @@ pub struct Hosted {
     pub(super) generation: u64,
     pub(super) state: State,
     pub(super) config: ShareConfig,
+    /// What the coordinator has last said of the group.
+    has_safe_defaults: bool,
     /// The metadata offset that `config` is from.
     config_at: i64,
     /// The stored version, and the [`Queue::changes`] that it has.
@@ -125,15 +127,6 @@ pub fn bytes_of(key: &QueueKey, open: u64) -> u64 {
     QUEUE_BYTES + 2 * key.group.len() as u64 + OPEN_OFFSET_BYTES * open
 }
 
-fn config_of(turn: &Turn, key: &QueueKey) -> ShareConfig {
-    let mut config = ShareConfig::of(turn.image, &key.group);
-    // A letter about a record of the dead letter topic would be the group's next job, and so on for ever.
-    let own = turn.image.topic_of(key.id).map(|it| it.name());
-    let set = turn.image.group_configs().get(&*key.group);
-    config.has_dead_letters &= set.and_then(|it| dead_letters::topic(it)) != own;
-    config
-}
-
 impl Hosted {
     pub fn new(
         turn: &Turn,
@@ -146,7 +139,8 @@ impl Hosted {
             leader_epoch,
             generation,
             state: State::Loading,
-            config: config_of(turn, key),
+            config: ShareConfig::of_queue(turn.image, &key.group, key.id, false),
+            has_safe_defaults: false,
             config_at: turn.image.offset(),
             version: 0,
             saved: 0,
@@ -236,7 +230,7 @@ impl Hosted {
         if std::mem::replace(&mut self.config_at, turn.image.offset()) == self.config_at {
             return;
         }
-        let config = config_of(turn, key);
+        let config = ShareConfig::of_queue(turn.image, &key.group, key.id, self.has_safe_defaults);
         let is_changed = std::mem::replace(&mut self.config, config) != config;
         let Some(queue) = self.queue_mut() else {
             return;
@@ -420,6 +414,10 @@ impl Hosted {
             return false;
         };
         self.is_coordinator_full = is_full;
+        if self.has_safe_defaults != response.has_safe_defaults {
+            self.has_safe_defaults = response.has_safe_defaults;
+            self.config_at = -1;
+        }
         let expected = save.value.as_ref().map_or(save.version, |it| it.version);
         if self.queue().is_none() || response.version != expected {
             return true;
@@ -486,8 +484,7 @@ fn reused_from(turn: &Turn, id: PartitionId, value: &QueueValue, replica: &Repli
     // A follower counts a gap from compaction towards the epoch after it. There, an early end of an epoch proves no loss.
     let config = turn.image.topic_of(id)?.effective();
     let loss = turn.image.partition(id)?.loss;
-    let may_have_lost = loss.is_some_and(|it| it.leader_epoch > last_epoch)
-        || config.opts_out_of_syncing()
-        || log.end() < value.end;
+    let may_have_lost =
+        loss.is_some_and(|it| it.leader_epoch > last_epoch) || log.end() < value.end;
     (may_have_lost || !config.compacts).then_some(end)
 }

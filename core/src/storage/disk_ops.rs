@@ -58,6 +58,8 @@ pub enum DiskTask {
         left: Vec<u64>,
         pages: u64,
     },
+    /// Writes zeroes over freed journal blocks.
+    Wipe,
     WriteBehind(JobId),
     /// Syncs the files of these write-behind jobs.
     SyncJobs(Vec<JobId>),

@@ -13,7 +13,7 @@
 //! | `misdirected.rs` | batches that came while another broker led |
 //! | `tiering/` | what tiered topics need from storage |
 //! | `replicas/` | the hosted replicas, which follow the metadata |
-//! | `journal/` | the journal's file, blocks, flushes and recovery |
+//! | `journal/` | the journal's file, blocks, wipes and recovery |
 //! | `write_behind/` | jobs that write tails into segments |
 //! | `checkpoint/` | the checkpoint log, and freeing journal blocks |
 //! | `cleanup/` | retention, and the removal of files and partition directories |
@@ -217,6 +217,7 @@ impl Storage {
             DiskTask::Block => self.block_done(turn, result),
             DiskTask::Grow(pages) => self.grown(turn, pages, result),
             DiskTask::Header { left, pages } => self.header_written(turn, left, pages, result),
+            DiskTask::Wipe => self.wiped(turn, result),
             DiskTask::WriteBehind(job) => self.job_step(turn, job, result),
             DiskTask::SyncJobs(jobs) => {
                 for job in jobs {
@@ -261,8 +262,10 @@ impl Storage {
         self.replicas.enforce_limits(turn);
         self.write_through(turn);
         let between_rounds = self.write_behind.jobs() == 0;
+        self.plan_wipe(turn);
         self.checkpoint(turn);
         self.free_memory(turn, between_rounds);
+        self.wipe(turn);
         self.write_block(turn);
     }
 
@@ -278,6 +281,10 @@ impl Storage {
                 .removal_deadline(has_metadata)
                 .filter(|_| removes),
             self.journal.deadline(),
+            self.journal
+                .wipe()
+                .deadline()
+                .filter(|_| self.may_wipe(has_metadata)),
             self.write_behind.deadline(),
             self.scrubber.deadline(),
         ];
@@ -297,6 +304,7 @@ impl Storage {
         JournalReport {
             used_bytes: self.journal.used() * PAGE,
             size_bytes: self.journal.ring().capacity() * PAGE,
+            is_wiping: self.journal.wipe().is_due(),
         }
     }
 
@@ -346,7 +354,7 @@ impl Storage {
     }
 
     /// Counts the work in progress by kind. All counts are 0 on an idle shard, so a leak shows here.
-    pub fn pending_counts(&self) -> [(&'static str, usize); 7] {
+    pub fn pending_counts(&self) -> [(&'static str, usize); 8] {
         // Every field is named, so that whoever adds a part decides what it counts.
         let Storage {
             lifecycle: _,
@@ -375,6 +383,7 @@ impl Storage {
             ),
             ("manifests owed", checkpoints.pending()),
             ("moves", reshard.pending()),
+            ("wipes", journal.wipe().is_due().into()),
             (
                 "partitions to clean up or remove",
                 cleanup.pending_partitions() + cleaner.pending(),

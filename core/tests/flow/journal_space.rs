@@ -315,23 +315,6 @@ fn a_limit_on_all_tails_has_small_ones_written_behind_and_makes_producers_wait()
 }
 
 #[test]
-fn a_topic_that_opts_out_of_syncing_is_synced_for_its_memory() {
-    let mut world = World::within(
-        1,
-        Limits {
-            tail_bytes: TAIL_BYTES,
-            ..LIMITS
-        },
-    );
-    world.ask(1, create("a", &[("flush.messages", "1000000")]));
-    let most = most_held(&mut world, 1, 7_000);
-    assert!(
-        (TAIL_BYTES / 2 - 8_000..TAIL_BYTES / 2).contains(&most),
-        "{most}"
-    );
-}
-
-#[test]
 fn large_requests_wait_for_a_slow_write_behind_before_small_ones_do() {
     let mut world = with_little_memory(2);
     world.stall_writes("topics/");

@@ -5,7 +5,7 @@ use seedlog_core::api::AclResourceType::{Group, Topic};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode::{self, TopicAuthorizationFailed};
 use seedlog_core::ids::Uuid;
-use seedlog_core::image::{DeadLetterConfig, Image};
+use seedlog_core::image::{DeadLetterConfigs, Image};
 use seedlog_core::message;
 use seedlog_core::principal::Principal;
 
@@ -147,7 +147,11 @@ fn a_dead_letter_topic_needs_the_rights_to_write_and_to_create_it() {
     assert_eq!(errors(&mut broker), [OK, TopicAuthorizationFailed]);
     broker.admin(grant(&[allow("a", Create, Topic, "dlq.new")]));
     assert_eq!(errors(&mut broker), [OK, OK]);
-    assert_eq!(DeadLetterConfig::all(image(&broker))["g"].refusal, None);
+    let refusal = |broker: &Broker| {
+        let configs = DeadLetterConfigs::of(image(broker));
+        configs.get("g").expect("a config").refusal.clone()
+    };
+    assert_eq!(refusal(&broker), None);
 
     // Nobody else turns the copies on, and the topic is created only while its right lasts.
     let other = broker.as_user("b");
@@ -163,11 +167,9 @@ fn a_dead_letter_topic_needs_the_rights_to_write_and_to_create_it() {
         OK
     );
     broker.admin(revoke("a"));
-    let refusal = DeadLetterConfig::all(image(&broker))
-        .remove("g")
-        .and_then(|it| it.refusal);
     assert!(
-        refusal.is_some_and(|it| it.contains("User:a, who has set the config, may not create it"))
+        refusal(&broker)
+            .is_some_and(|it| it.contains("User:a, who has set the config, may not create it"))
     );
 }
 

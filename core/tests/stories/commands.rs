@@ -79,7 +79,7 @@ impl Broker {
     fn take_event_lines(&mut self) -> Vec<String> {
         let events = std::mem::take(&mut self.events);
         let name = |dir: &str| dir.split('.').next().unwrap_or(dir).to_string();
-        let lines = events.iter().filter_map(|(shard, event)| match event {
+        let lines = events.iter().filter_map(|(_, event)| match event {
             ShardEvent::Resharding => Some(format!("partitions move to {} shards", self.wanted)),
             ShardEvent::SetAside { dir, aside } => {
                 let now = aside.now.join(" ");
@@ -92,7 +92,6 @@ impl Broker {
             }
             ShardEvent::CannotRemove { dir } => Some(format!("{}: cannot be removed", name(dir))),
             ShardEvent::Quarantined { dir } => Some(format!("{}: is quarantined", name(dir))),
-            ShardEvent::LossyRestart => Some(format!("shard {shard}: lossy restart")),
             _ => None,
         });
         self.failure().cloned().into_iter().chain(lines).collect()

@@ -8,7 +8,7 @@ use seedlog_core::planted::Bug;
 
 use super::broker::{Broker, ask};
 use super::configs::set;
-use super::queues::ten_records;
+use super::queues::{NO_LETTERS, ten_records};
 use super::worker::*;
 use crate::driver::assert_finds;
 
@@ -136,8 +136,11 @@ fn a_record_that_is_given_back_undelivered_keeps_its_count() {
 
 #[test]
 fn the_backoff_doubles_up_to_its_bound_and_holds_up_no_other_record() {
-    let (broker, one, _) =
-        &mut ten_records(&[(BACKOFF, "1000"), ("share.retry.backoff.max.ms", "3000")]);
+    let (broker, one, _) = &mut ten_records(&[
+        (BACKOFF, "1000"),
+        ("share.retry.backoff.max.ms", "3000"),
+        NO_LETTERS,
+    ]);
     assert_eq!(one.fetch(broker, 1), [(0..1, 1)]);
     assert_eq!(one.acknowledge(broker, &[(0..1, Release)]), OK);
     assert_eq!(one.fetch(broker, 10), [(1..10, 1)]);
@@ -169,7 +172,7 @@ fn a_backoff_follows_a_closed_connection_and_ends_with_its_config() {
 
 #[test]
 fn a_record_that_is_given_up_without_a_dead_letter_is_reported() {
-    let (broker, one, _) = &mut ten_records(&[(LIMIT, "1")]);
+    let (broker, one, _) = &mut ten_records(&[(LIMIT, "1"), NO_LETTERS]);
     assert_eq!(one.fetch(broker, 6), [(0..6, 1)]);
     assert_eq!(
         one.acknowledge(broker, &[(0..1, Reject), (1..3, Accept), (3..6, Release)]),

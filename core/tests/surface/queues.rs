@@ -14,6 +14,8 @@ use super::worker::*;
 use crate::driver::assert_finds;
 
 const GROUP: (i8, &str) = (RESOURCE_GROUP, "g");
+/// No writer runs here, so a dead letter would stay open.
+pub const NO_LETTERS: (&str, &str) = ("errors.deadletterqueue.topic.name", "");
 
 /// Starts a broker whose only partition has a batch of ten records, and two workers.
 pub fn ten_records(group: &[(&str, &str)]) -> (Broker, Worker, Worker) {
@@ -25,7 +27,7 @@ pub fn ten_records(group: &[(&str, &str)]) -> (Broker, Worker, Worker) {
 
 #[test]
 fn workers_share_a_partition_and_get_released_records_again() {
-    let (broker, one, other) = &mut ten_records(&[]);
+    let (broker, one, other) = &mut ten_records(&[NO_LETTERS]);
     assert_eq!(one.fetch(broker, 4), [(0..4, 1)]);
     assert_eq!(other.fetch(broker, 4), [(4..8, 1)]);
     assert_eq!(
@@ -120,7 +122,7 @@ fn a_stall_of_the_broker_expires_no_lock() {
 
 #[test]
 fn a_record_that_always_fails_goes_alone_and_is_given_up_at_the_limit() {
-    let (broker, one, _) = &mut ten_records(&[]);
+    let (broker, one, _) = &mut ten_records(&[NO_LETTERS]);
     for attempt in [(0..10, 1), (0..10, 2), (0..10, 3), (0..5, 4), (0..1, 5)] {
         assert_eq!(one.fetch(broker, 100), std::slice::from_ref(&attempt));
         assert_eq!(one.acknowledge(broker, &[(attempt.0, Release)]), OK);

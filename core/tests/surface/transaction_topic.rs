@@ -8,7 +8,7 @@ use seedlog_core::image::{
 use seedlog_core::limits::Limits;
 
 use super::broker::{Broker, ask, named};
-use super::configs::{alter, set};
+use super::configs::alter;
 
 fn find(broker: &mut Broker) -> Coordinator {
     let request = FindCoordinatorRequest {
@@ -46,19 +46,13 @@ fn the_first_lookup_creates_a_compacted_and_synced_topic_whatever_the_defaults_a
         ("transaction.state.log.segment.bytes", "2000000"),
     ];
     let mut broker = Broker::with(&settings, Limits::DEFAULT);
-    set(
-        &mut broker,
-        (RESOURCE_BROKER, ""),
-        "log.flush.interval.messages",
-        "100",
-    );
     assert!(image(&broker).named(TRANSACTIONS_TOPIC).is_none());
     assert_eq!(find(&mut broker).error, ErrorCode::None);
     broker.restart();
     let (_, topic) = image(&broker).transactions_topic().expect("created");
     let config = topic.effective();
     assert_eq!((topic.partitions(), config.segment_bytes), (4, 2_000_000));
-    assert!(config.compacts && config.keeps_all && !config.opts_out_of_syncing());
+    assert!(config.compacts && config.keeps_all);
 }
 
 #[test]
@@ -92,11 +86,9 @@ fn no_client_deletes_grows_or_weakens_the_topic() {
         ask!(broker, CreatePartitions, request).topics[0].error,
         ErrorCode::InvalidPartitions
     );
-    for (name, value) in [("cleanup.policy", "delete"), ("flush.messages", "9")] {
-        let change = [(OPERATION_SET, name, value)];
-        let error = alter(&mut broker, (RESOURCE_TOPIC, TRANSACTIONS_TOPIC), &change);
-        assert_eq!(error, ErrorCode::InvalidConfig, "{name}");
-    }
+    let change = [(OPERATION_SET, "cleanup.policy", "delete")];
+    let error = alter(&mut broker, (RESOURCE_TOPIC, TRANSACTIONS_TOPIC), &change);
+    assert_eq!(error, ErrorCode::InvalidConfig);
     assert_eq!(image(&broker).topics(), before.topics());
 }
 

@@ -162,6 +162,13 @@ groups:
           summary: "{{ $labels.instance }} cannot report the lag of some groups"
           runbook: docs/monitoring.md#seedloggrouplagunknown
 
+      - alert: SeedlogDeadLetters
+        expr: sum by (job) (increase(seedlog_queue_outcomes_total{outcome="dead_lettered"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A share group has given up records, which wait as dead letters"
+          runbook: docs/monitoring.md#seedlogdeadletters
+
       - alert: SeedlogQueueRecordsDiscarded
         expr: sum by (job) (increase(seedlog_queue_discarded_records_total[15m])) > 0
         labels: {severity: warning}

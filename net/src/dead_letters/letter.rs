@@ -14,6 +14,8 @@ pub struct Origin {
     pub group: String,
     pub partition: TopicPartition,
     pub offset: i64,
+    /// Only a letter without a copy has it, unless an older build has written that letter.
+    pub topic_id: Option<String>,
 }
 
 impl Origin {
@@ -40,7 +42,11 @@ impl Origin {
         // A producer must not be able to forge a letter's origin.
         copy.headers
             .retain(|(name, _)| !name.starts_with(HEADER_PREFIX));
-        let own = facts.map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), Some(value.into())));
+        let topic_id = self.topic_id.clone().map(|it| ("topic.id", it));
+        let own = facts
+            .into_iter()
+            .chain(topic_id)
+            .map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), Some(value.into())));
         copy.headers.extend(own);
         Record { timestamp, ..copy }
     }
@@ -58,6 +64,7 @@ impl Origin {
             group: header("group")?.into(),
             partition: TopicPartition::new(header("topic")?, header("partition")?.parse().ok()?),
             offset: header("offset")?.parse().ok()?,
+            topic_id: header("topic.id").map(String::from),
         })
     }
 

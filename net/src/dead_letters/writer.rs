@@ -9,21 +9,19 @@ use bytes::Bytes;
 use seedlog_core::api::AcknowledgeType::{Accept, Release};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::image::DeadLetterConfig;
+use seedlog_core::image::{DeadLetterConfig, DeadLetterConfigs};
+use seedlog_core::message;
 use seedlog_core::planted::{Bug, Knobs};
 use seedlog_core::principal::Identity;
 use seedlog_core::time::{Instant, Now};
 
 use super::letter::Origin;
-use crate::consumer::{
-    Outcomes, ReadLimits, TopicPartition, Worker, queues_request, read_acquired,
-};
+use crate::consumer::{Outcomes, ReadLimits, TopicPartition, Worker, read_acquired};
 use crate::proxy::{self, Attempt, Outcome, Producer, Submission, Ticket};
 use crate::records::{Borrowed, Record};
 
-/// How often the writer looks for dead letters, while any group names a topic for them.
+/// How often the writer looks for dead letters, once the cluster has had a share group.
 const INTERVAL_MS: u64 = 500;
-const GROUPS_PER_REQUEST: usize = 100;
 /// The most queues whose letters are in memory.
 const QUEUES_MAX: usize = 4;
 /// The most letters of one fetch. It takes no further copy once it has so many bytes of them.
@@ -104,10 +102,10 @@ pub struct Writer {
     member_id: String,
     limits: ReadLimits,
     knobs: Knobs,
-    configs: BTreeMap<String, DeadLetterConfig>,
-    /// When the writer next looks for letters, and the number of its requests for that which are in flight.
+    configs: DeadLetterConfigs,
+    /// When the writer next looks for letters, and whether that request is in flight.
     look_at: Instant,
-    looks: usize,
+    is_looking: bool,
     /// The queues that have letters. Those in `waiting` have not begun their turn.
     queues: BTreeSet<Queue>,
     waiting: VecDeque<Queue>,
@@ -157,9 +155,9 @@ impl Writer {
             member_id,
             limits,
             knobs,
-            configs: BTreeMap::new(),
+            configs: DeadLetterConfigs::default(),
             look_at: Instant(0),
-            looks: 0,
+            is_looking: false,
             queues: BTreeSet::new(),
             waiting: VecDeque::new(),
             producer: Producer::new(timeout_ms, knobs),
@@ -168,8 +166,8 @@ impl Writer {
         }
     }
 
-    /// Takes [`DeadLetterConfig::all`] of the newest metadata. Without configs, the writer begins no more work.
-    pub fn set_configs(&mut self, configs: BTreeMap<String, DeadLetterConfig>) {
+    /// Takes the configs of the newest metadata. Without configs, the writer begins no more work.
+    pub fn set_configs(&mut self, configs: DeadLetterConfigs) {
         self.configs = configs;
     }
 
@@ -178,10 +176,13 @@ impl Writer {
         self.queues.len() > self.waiting.len()
     }
 
+    fn next_look(&self) -> Option<Instant> {
+        (!self.is_looking && !self.configs.is_empty()).then_some(self.look_at)
+    }
+
     /// Returns when [`Writer::poll`] next has work, if no other method is called before.
     pub fn next_deadline(&self) -> Option<Instant> {
-        let look_at = (self.looks == 0 && !self.configs.is_empty()).then_some(self.look_at);
-        look_at
+        self.next_look()
             .into_iter()
             .chain(self.producer.next_deadline())
             .min()
@@ -189,7 +190,7 @@ impl Writer {
 
     /// Returns the actions that are due. Call it after any other method, and at [`Writer::next_deadline`].
     pub fn poll(&mut self, now: Now) -> Vec<Action> {
-        if self.looks == 0 && self.look_at <= now.mono {
+        if self.next_look().is_some_and(|it| it <= now.mono) {
             self.look(now.mono);
         }
         while self.queues.len() - self.waiting.len() < QUEUES_MAX {
@@ -214,7 +215,7 @@ impl Writer {
         let error = first_error(&response);
         match (step, response) {
             (Step::Look, response) => {
-                self.looks -= 1;
+                self.is_looking = false;
                 if let Ok(Response::DescribeShareGroupOffsets(it)) = response {
                     it.groups.iter().for_each(|it| self.found(it));
                 }
@@ -268,18 +269,23 @@ impl Writer {
         self.actions.extend(warning.map(Action::Warn));
     }
 
-    /// Asks the writer's own broker for the queues of all groups. It describes those that it coordinates.
+    /// Asks the writer's own broker for the queues with letters, among the groups that it coordinates.
     fn look(&mut self, now: Instant) {
         self.look_at = now.plus_millis(INTERVAL_MS);
-        for ids in Vec::from_iter(self.configs.keys().cloned()).chunks(GROUPS_PER_REQUEST) {
-            self.looks += 1;
-            self.send(Step::Look, None, queues_request(ids, false));
-        }
+        self.is_looking = true;
+        let request = message!(DescribeShareGroupOffsetsRequest {
+            wants_dead_letters: true
+        });
+        self.send(
+            Step::Look,
+            None,
+            Request::DescribeShareGroupOffsets(request),
+        );
     }
 
     fn found(&mut self, group: &ShareGroupOffsets) {
         for topic in &group.topics {
-            for it in topic.partitions.iter().filter(|it| it.has_dead_letters) {
+            for it in &topic.partitions {
                 let queue = Queue {
                     group: group.group_id.clone(),
                     topic: TopicRef {
@@ -403,6 +409,8 @@ impl Writer {
                 group: queue.group.clone(),
                 partition: TopicPartition::new(&queue.topic.name, queue.index),
                 offset,
+                // Without a copy, only the id tells the record from one in a later topic of the same name.
+                topic_id: copy.is_none().then(|| queue.topic.id.to_base64()),
             };
             let range = &acquired[acquired.partition_point(|it| it.last_offset < offset)];
             let letter = origin.letter(range, copy.unwrap_or_default(), now.wall_ms);

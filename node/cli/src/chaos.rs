@@ -63,7 +63,7 @@ pub struct Chaos {
     /// Create a topic, such as 'orders partitions=3'; may be repeated.
     #[arg(long, value_name = "NAME [KEY=VALUE]...")]
     topic: Vec<String>,
-    /// Set configs of a group, such as 'mail share.auto.offset.reset=earliest'; may be repeated.
+    /// Set configs of a group, such as 'mail share.delivery.count.limit=25'; may be repeated.
     #[arg(long, value_name = "NAME KEY=VALUE...")]
     group: Vec<String>,
     /// Write 100 records a second to a topic during the faults: numbered ones, or the lines of a file. With 'TOPIC

@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded;
+use seedlog_core::image::kafka_default;
 use seedlog_net::consumer::{self, Offsets, TopicPartition, all_offsets_request};
 
 use crate::error::{ClientError, check_code, with_retries};
 use crate::routing::Client;
 use crate::topics::{LATEST, check_topic_id, describe_topic, offsets};
+use crate::topics::{configs_in, configs_request};
 use crate::{queues, response};
 
 /// From this many records on, the log and `cluster health` mention the lag of a group.
@@ -28,6 +30,20 @@ pub struct Described {
     pub state: String,
     /// The members.
     pub members: Vec<Participant>,
+    /// Whether it is a share group that begins at the end of a topic and reads aborted records, unless configs say otherwise.
+    pub has_kafka_defaults: bool,
+}
+
+impl Described {
+    /// Corrects the group's described configs. Only its coordinator knows which defaults it has.
+    pub fn correct(&self, configs: &mut [DescribedConfig]) {
+        for it in configs {
+            let default = kafka_default(&it.name).filter(|_| self.has_kafka_defaults);
+            if let Some(value) = default.filter(|_| it.source == SOURCE_DEFAULT) {
+                it.value = Some(value.into());
+            }
+        }
+    }
 }
 
 /// A member of a group.
@@ -67,6 +83,7 @@ impl From<DescribedConsumerGroup> for Described {
         Described {
             id: group.group_id,
             protocol: "consumer",
+            has_kafka_defaults: false,
             state: group.state,
             members: members.collect(),
         }
@@ -88,6 +105,7 @@ impl From<DescribedShareGroup> for Described {
         Described {
             id: group.group_id,
             protocol: queues::SHARE,
+            has_kafka_defaults: group.has_kafka_defaults,
             state: group.state,
             members: members.collect(),
         }
@@ -115,6 +133,7 @@ impl From<DescribedGroup> for Described {
             members: members.collect(),
             id: group.group_id,
             protocol: "classic",
+            has_kafka_defaults: false,
             state: group.state,
         }
     }
@@ -226,6 +245,18 @@ pub fn describe_one(
     why: bool,
 ) -> Result<Option<Described>, ClientError> {
     Ok(describe(client, &[id.to_string()], why)?.pop())
+}
+
+/// Describes the configs of a group, which need not exist.
+pub fn configs(client: &mut Client, id: &str) -> Result<Vec<DescribedConfig>, ClientError> {
+    let request = Request::DescribeConfigs(configs_request(RESOURCE_GROUP, id));
+    let mut configs = configs_in(client.call(&request)?, &format!("group {id}"))?;
+    match describe_one(client, id, false) {
+        // DESCRIBE_CONFIGS does not imply DESCRIBE.
+        Err(error) if error.code() == ErrorCode::GroupAuthorizationFailed => {}
+        other => other?.iter().for_each(|it| it.correct(&mut configs)),
+    }
+    Ok(configs)
 }
 
 /// Fetches all committed offsets of these groups, by group id.

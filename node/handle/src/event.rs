@@ -1,7 +1,6 @@
 //! The messages that other threads send to a shard's thread: disk and CPU completions, messages from other shards and
 //! brokers, new connections, and queries from inside the process.
 
-use std::collections::BTreeMap;
 use std::sync::mpsc::Sender;
 
 use bytes::Bytes;
@@ -10,7 +9,7 @@ use seedlog_core::api::{AclOperation, AclResourceType, Request, Response};
 use seedlog_core::contract::peer::{Datagram, Proxied};
 use seedlog_core::contract::{Input, Origin, RemoteOpId, RemoteResult};
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::{AuthorizerMode, DeadLetterConfig};
+use seedlog_core::image::{AuthorizerMode, DeadLetterConfigs};
 use seedlog_core::principal::{Identity, Principal};
 use seedlog_core::sasl::Mechanism;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -87,8 +86,8 @@ pub enum Query {
     HighWatermarks(Vec<Partition>, Sender<(Partition, i64)>),
     /// The shard's state and counters. A shard that does not serve drops the sender.
     Report(SeriesLimits, oneshot::Sender<ShardReport>),
-    /// The share groups that name a dead letter topic. A shard without metadata drops the sender.
-    DeadLetterConfigs(oneshot::Sender<BTreeMap<String, DeadLetterConfig>>),
+    /// Where the dead letters of share groups go. A shard without metadata drops the sender.
+    DeadLetterConfigs(oneshot::Sender<DeadLetterConfigs>),
     /// The request that gives the cluster this node's settings, or why the node must not start with them. A shard
     /// without metadata drops the sender.
     SettingsRequest(oneshot::Sender<Result<Option<Request>, String>>),

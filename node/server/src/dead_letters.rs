@@ -1,6 +1,5 @@
 //! Drives the sans-IO writer of dead letters, on a thread of its own.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +12,7 @@ use seedlog_client::clock;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::DeadLetterConfig;
+use seedlog_core::image::DeadLetterConfigs;
 use seedlog_core::planted::Knobs;
 use seedlog_core::principal::Identity;
 use seedlog_core::time::Now;
@@ -45,7 +44,7 @@ fn now() -> Now {
 }
 
 /// Returns `None` if the broker has no metadata yet.
-async fn configs(handle: &Handle) -> Option<BTreeMap<String, DeadLetterConfig>> {
+async fn configs(handle: &Handle) -> Option<DeadLetterConfigs> {
     let (sender, configs) = oneshot::channel();
     // The last shard hosts the metadata, so it has each change first.
     let shard = handle.shards.borrow().last().cloned()?;
@@ -115,7 +114,7 @@ async fn run(brokers: Rc<Brokers>, mut writer: Writer, label: Option<NodeId>) {
     let mut _unfinished;
     loop {
         if brokers.check_running().is_err() {
-            writer.set_configs(BTreeMap::new());
+            writer.set_configs(DeadLetterConfigs::default());
         }
         for action in writer.poll(now()) {
             match action {

@@ -18,7 +18,7 @@ use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{Effects, Halt, Input, Origin, ShardEvent};
 use seedlog_core::ids::{ConnId, NodeId, PartitionId, RequestId, ShardId};
-use seedlog_core::image::DeadLetterConfig;
+use seedlog_core::image::DeadLetterConfigs;
 use seedlog_core::metadata::settings_request;
 use seedlog_core::principal::Identity;
 use seedlog_core::secret::Secret;
@@ -363,7 +363,7 @@ impl ShardLoop {
             Query::DeadLetterConfigs(writer) => drop(
                 self.shard
                     .image()
-                    .map(|it| writer.send(DeadLetterConfig::all(it))),
+                    .map(|it| writer.send(DeadLetterConfigs::of(it))),
             ),
             Query::SettingsRequest(caller) => {
                 if let Some(image) = self.shard.image() {

@@ -312,8 +312,12 @@ fn every_saved_directory_is_exported() {
     {
         let name = entry.file_name().to_string_lossy().into_owned();
         let data = copy_of(&name, "exported");
-        let (mut records, notes) = exported(&data, "");
+        let (mut records, notes) = match &name[..] {
+            "3-cluster" => exported(&data.join("1"), "--topic copied"),
+            _ => exported(&data, ""),
+        };
         let wanted = match &name[..] {
+            "3-cluster" => vec![1..10, 10..11],
             "3-transactions" => {
                 let others = records.extract_if(.., |it| it["topic"] != "filler");
                 assert_eq!(

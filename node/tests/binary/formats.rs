@@ -10,7 +10,7 @@ use crate::access::assert_fails;
 use crate::cluster::{address, logged};
 use crate::command_config::{config, login};
 use crate::http::web::{Web, column};
-use crate::operate::{run, wait_for_output};
+use crate::operate::{run, succeeds, wait_for_output};
 use crate::process::*;
 use crate::security::Site;
 
@@ -192,4 +192,33 @@ fn a_saved_cluster_keeps_its_archive_mirror_schemas_groups_and_users() {
     let web = Web::at(url.trim()).with("Authorization: Basic YWRtaW46YWRtaW4ncyBwYXNzd29yZA==");
     let schema = web.get("/schemas/ids/1").ok();
     assert!(schema["schema"].to_string().contains("Order"), "{schema}");
+
+    // The new level changes no stored group's start, and no stored topic's replicas.
+    succeeds(broker, &format!("cluster upgrade {admin}"));
+    let start_of = |group: &str| {
+        let configs = ask(&format!("group config {group}"));
+        let line = configs
+            .lines()
+            .find(|it| it.starts_with("share.auto.offset.reset"));
+        line.expect("a config").to_string()
+    };
+    until(|| start_of("new"), |it| it.contains("earliest"));
+    assert!(start_of("workers").contains("latest"));
+    let receive = "POST /queues/workers/topics/single/receive?timeout=100";
+    until(
+        || {
+            format!(
+                "{} {}",
+                web.send(receive, &[]).ok(),
+                ask("group describe workers")
+            )
+        },
+        |it| it.starts_with("[] ") && it.contains("single/0  start=5 "),
+    );
+    let health = ask("cluster health");
+    let advice = "`seedlog cluster reassign TOPIC --replication-factor 3` adds more (1): single";
+    assert!(health.contains(advice), "{health}");
+    // The letter has no copy, and is older than the header with its topic's id.
+    assert!(ask("group resend workers --execute").starts_with("resent 1 records"));
+    assert_eq!(ask("consume jobs --until-end"), "0\n1\n2\n1\n");
 }

@@ -45,6 +45,7 @@ mod tiering;
 mod tls;
 mod tokens;
 mod transactions;
+mod wipe;
 mod write_through;
 
 use std::fs;

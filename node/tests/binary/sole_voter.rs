@@ -59,6 +59,52 @@ fn a_start_without_voters_serves_survives_a_kill_and_grows() {
 }
 
 #[test]
+fn internal_topics_and_those_that_named_no_factor_grow_to_three_replicas() {
+    let cwd = scratch_dir("growth");
+    let peer = address(7584);
+
+    let first = started(&mut start_in(&cwd, &format!(" --peer-listen {peer}")));
+    let run = |line: &str| client(&first, &words(line));
+    produce(&first, 0..20);
+    run("group reset g --topic t --to 5 --execute");
+    run("topic create chosen --replication-factor 1");
+    run("topic create shrunk");
+    run("topic alter shrunk --config retention.ms=-1");
+    assert_eq!(run("cluster health --strict"), "healthy\n");
+    let status = run("cluster status");
+    let cluster = status.split_whitespace().nth(1).expect("an id");
+    let others = [1, 2].map(|id| {
+        let joins = format!(
+            " --node-id {id} --peer-listen {} --voters 0@{peer} --cluster-id {cluster} --data {id} --format-if-empty",
+            address(7584 + id)
+        );
+        started(&mut start_in(&cwd, &joins))
+    });
+    // The number of in-sync replicas of each partition.
+    let in_sync = |topic: &str| {
+        let described = run(&format!("topic describe {topic}"));
+        let lists = described
+            .split_whitespace()
+            .filter(|it| it.starts_with("isr="));
+        String::from_iter(lists.map(|it| it.split(',').count().to_string()))
+    };
+    for (topic, wanted) in [("t", "3"), ("shrunk", "3"), ("__consumer_offsets", "33")] {
+        until(|| in_sync(topic), |it| it == wanted);
+    }
+    run("cluster reassign shrunk --replication-factor 1 --wait");
+    let health = run("cluster health --strict");
+    assert!(
+        health.contains("adds more (2): chosen, shrunk\n"),
+        "{health}"
+    );
+    run("cluster reassign t --replicas 1,2 --wait");
+    assert_eq!(consumed(&others[0], ""), Vec::from_iter(0..20));
+    run("cluster downgrade --to 9");
+    drop((first, others));
+    fs::remove_dir_all(&cwd).expect("removed");
+}
+
+#[test]
 fn only_the_default_directory_is_formatted_without_a_flag() {
     let cwd = scratch_dir("unmounted");
     for data in ["disk", "./seedlog-data"] {

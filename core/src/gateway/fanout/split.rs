@@ -7,7 +7,7 @@ use crate::batch::{Marker, is_mirror_append};
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
-use crate::image::{Image, SCHEMAS_TOPIC, Topic, is_internal};
+use crate::image::{Image, Topic, is_internal, is_own};
 use crate::metadata::shard_of;
 
 const NOT_PROMOTED: &str =
@@ -99,11 +99,11 @@ fn aborts(request: WriteTxnMarkersRequest) -> Topics {
 }
 
 /// Returns the response under construction, and the parts to send to shards. Partitions that are unknown or refused
-/// already have their error in the response. `is_own` tells whether this is a Produce of the broker itself.
+/// already have their error in the response. `is_of_broker` tells whether this is a Produce of the broker itself.
 pub fn split(
     image: &Image,
     request: Request,
-    is_own: impl Fn() -> bool,
+    is_of_broker: impl Fn() -> bool,
 ) -> (PartialResponse, Parts) {
     let options = RequestOptions::of(&request);
     let mut partial = PartialResponse::new(&request);
@@ -122,9 +122,8 @@ pub fn split(
     for (at, (mut topic, parts)) in topics.into_iter().enumerate() {
         let count = parts.len();
         let known = image.resolve(&topic, options.by_id);
-        let internal = known.is_ok_and(|(_, it)| {
-            is_internal(it.name()) && !(it.name() == SCHEMAS_TOPIC && is_own())
-        });
+        let internal = known
+            .is_ok_and(|(_, it)| is_internal(it.name()) && !(is_own(it.name()) && is_of_broker()));
         // No topic becomes a mirror, so the metadata of this shard is new enough.
         let is_mirror = known.is_ok_and(|(_, it)| it.is_mirror());
         for (nth, (index, part)) in parts.into_iter().enumerate() {

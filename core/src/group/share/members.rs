@@ -16,6 +16,7 @@ use crate::group::state::KEY_BYTES;
 use crate::group::step::Step;
 use crate::image::ShareConfig;
 use crate::image::numeric_configs::SHARE_MAX_SIZE;
+use crate::image::record::QUEUE_DEFAULTS_SINCE;
 
 /// The epoch of a group that has had no member. Kafka's groups begin there too.
 const FIRST_EPOCH: i32 = 1;
@@ -46,11 +47,18 @@ impl ShareGroup {
             epoch: FIRST_EPOCH,
             topics_hash: 0,
             absent_version: step.new_version(),
+            has_safe_defaults: step.image().level() >= QUEUE_DEFAULTS_SINCE,
         });
         ShareEpoch {
             epoch: before.epoch.saturating_add(1),
             ..before
         }
+    }
+
+    /// Whether the group has Seedlog's defaults. A downgrade brings Kafka's back, which older builds would apply anyway.
+    pub(super) fn has_safe_defaults(&self, step: &Step) -> bool {
+        self.epoch.is_some_and(|it| it.has_safe_defaults)
+            && step.image().level() >= QUEUE_DEFAULTS_SINCE
     }
 
     /// Restarts the session timers of all members.
@@ -227,6 +235,7 @@ impl Members<'_> {
             },
             assignor_name: "simple".into(),
             members: members.collect(),
+            has_kafka_defaults: !self.group.has_safe_defaults(step),
             ..Default::default()
         }
     }

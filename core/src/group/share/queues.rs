@@ -11,6 +11,7 @@ use crate::group::consumer::Refusal;
 use crate::group::state::KEY_BYTES;
 use crate::group::step::Step;
 use crate::ids::{PartitionId, Uuid};
+use crate::image::Image;
 
 const NOT_EMPTY: Refusal = (ErrorCode::NonEmptyGroup, "the group has members");
 
@@ -39,6 +40,31 @@ fn described(index: i32, stored: Option<&StoredQueue>, listed: usize) -> SharePa
         open_offsets: open_offsets(it),
         ..unknown
     })
+}
+
+/// Describes these queues, apart from those of deleted topics.
+fn by_topic<'a>(
+    image: &Image,
+    queues: impl Iterator<Item = (&'a PartitionId, &'a StoredQueue)>,
+    listed: usize,
+) -> Vec<ShareTopicOffsets> {
+    let mut topics = Vec::<ShareTopicOffsets>::new();
+    for (id, stored) in queues {
+        let partition = described(id.index as i32, Some(stored), listed);
+        match (
+            topics.last_mut().filter(|it| it.topic_id == id.topic),
+            image.topic_of(*id),
+        ) {
+            (Some(topic), _) => topic.partitions.push(partition),
+            (None, Some(topic)) => topics.push(ShareTopicOffsets {
+                name: topic.name().into(),
+                topic_id: id.topic,
+                partitions: vec![partition],
+            }),
+            (None, None) => {}
+        }
+    }
+    topics
 }
 
 impl ShareGroup {
@@ -97,6 +123,7 @@ impl ShareGroup {
             version,
             value: stored.filter(|_| version != expected).cloned(),
             is_added: stored.is_none() && save.id.index >= partitions,
+            has_safe_defaults: self.has_safe_defaults(step),
         }
     }
 
@@ -126,26 +153,25 @@ impl ShareGroup {
                     .collect(),
             });
         }
-        for (id, stored) in self.queues.iter().take_while(|_| query.topics.is_none()) {
-            let partition = described(id.index as i32, Some(stored), listed);
-            match (
-                topics.last_mut().filter(|it| it.topic_id == id.topic),
-                image.topic_of(*id),
-            ) {
-                (Some(topic), _) => topic.partitions.push(partition),
-                (None, Some(topic)) => topics.push(ShareTopicOffsets {
-                    name: topic.name().into(),
-                    topic_id: id.topic,
-                    partitions: vec![partition],
-                }),
-                (None, None) => {}
-            }
+        if query.topics.is_none() {
+            topics = by_topic(image, self.queues.iter(), listed);
         }
         ShareGroupOffsets {
             group_id: query.group_id.clone(),
             topics,
             ..Default::default()
         }
+    }
+
+    /// Lists the queues that have dead letters, if there are any.
+    pub fn dead_letters(&self, image: &Image, group_id: &str) -> Option<ShareGroupOffsets> {
+        let queues = self.queues.iter().filter(|(_, it)| it.has_dead_letters);
+        let topics = by_topic(image, queues, 0);
+        (!topics.is_empty()).then(|| ShareGroupOffsets {
+            group_id: group_id.into(),
+            topics,
+            ..Default::default()
+        })
     }
 
     /// Empties a group that has only proxies. Their subscriptions would let a leader create a deleted queue again.

@@ -42,6 +42,8 @@ schema! {
         /// The version of each queue that has no value. It changes when queues are deleted, so that a late save
         /// revives none.
         absent_version: u64, tag(OWN_TAG);
+        /// Whether the group was created at a feature level that has Seedlog's defaults for its start and its isolation.
+        has_safe_defaults: bool, tag(OWN_TAG + 1);
     }
 }
 

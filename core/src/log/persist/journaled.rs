@@ -138,11 +138,6 @@ impl Log {
         planted!(self, DurableEndGoesBack => self.durable_end = to.end);
     }
 
-    /// Advances the end of the batches that count without a sync.
-    pub(crate) fn made_written(&mut self, to: Position) {
-        self.written_end = self.written_end.max(self.end_of(to));
-    }
-
     /// Advances [`Log::committed`]. No truncation goes below it.
     pub fn advance_committed(&mut self, end: i64) {
         self.committed = self.committed.max(end);
@@ -179,9 +174,6 @@ impl Log {
 
     /// Applies the topic's config.
     pub(crate) fn configure(&mut self, config: TopicConfig, knobs: Knobs) {
-        if self.config.opts_out_of_syncing() && config != self.config {
-            self.opted_out_below = self.log_end;
-        }
         (self.config, self.knobs) = (config, knobs);
     }
 

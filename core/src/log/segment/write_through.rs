@@ -104,8 +104,7 @@ impl Log {
         self.writer.through.fresh_bytes >= bytes
     }
 
-    /// Whether the last segment can take more now. Compaction needs closed segments, and a topic that opts out of
-    /// syncing wants no syncs.
+    /// Whether the last segment can take more now. Compaction needs closed segments.
     fn may_write_through(&self, is_proved: impl Fn(CheckpointPosition) -> bool) -> bool {
         let is_found = self
             .writer
@@ -115,9 +114,8 @@ impl Log {
                 self.segments.last().is_some_and(|it| it.base == base)
                     && (is_proved(position) || planted!(self, WriteThroughToUnlistedSegment))
             });
-        let is_plain = !self.config.compacts && !self.config.opts_out_of_syncing();
         is_found
-            && is_plain
+            && !self.config.compacts
             && self.is_idle()
             && !self.is_writing_through()
             && self.batches_below_start() == 0

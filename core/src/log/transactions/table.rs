@@ -23,8 +23,6 @@ struct Table {
     /// The ranges that the tail's markers abort, in log order. A follower that was sent compacted batches has a range
     /// here without ever having seen its transaction open.
     aborted: VecDeque<AbortedRange>,
-    /// The offset after the last transactional batch of the tail, or 0.
-    end: i64,
 }
 
 /// A log that has seen no transaction has no table.
@@ -80,11 +78,6 @@ impl Transactions {
         self.0.as_ref().map_or(0, |it| it.open.len())
     }
 
-    /// The offset after the last transactional batch that was recorded, or 0.
-    pub fn end(&self) -> i64 {
-        self.0.as_ref().map_or(0, |it| it.end)
-    }
-
     /// The transactions that are open, or whose marker is in the tail.
     fn all(&self) -> impl Iterator<Item = OpenTransaction> + '_ {
         let ended = self.0.iter().flat_map(|it| &it.ended);
@@ -131,7 +124,6 @@ impl Transactions {
     /// unclean election has lost a marker, the producer's next batches join the transaction that is still open.
     pub fn record(&mut self, header: &BatchHeader, records: &[u8], now_ms: i64) {
         let table = self.0.get_or_insert_default();
-        table.end = header.next_offset();
         if header.is_control() {
             let ended = table.remove(header.producer_id).map(|transaction| Ended {
                 transaction,

@@ -403,7 +403,7 @@ fn a_config_that_older_builds_refuse_waits_for_their_upgrade() {
     assert!(check_configs(&image, &config, &topic).is_err());
     image.apply(&[Record::Level(crate::image::LevelRecord { level: 4 })], 1);
     let configs = check_configs(&image, &config, &topic).expect("taken");
-    let record = topic_record(&config, &topic, id(1), configs.configs);
+    let record = topic_record(&image, &config, &topic, id(1), configs.configs);
     assert_eq!(Record::Topic(record).level(), 4);
 }
 

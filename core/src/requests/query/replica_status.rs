@@ -31,7 +31,7 @@ impl Requests {
         ) else {
             return self.unknown(turn, at, log.id(), &PartitionRequest::Standing);
         };
-        let ends = [&[(me, log.counted_end())], replica.counted()].concat();
+        let ends = [&[(me, log.durable_end())], replica.counted()].concat();
         let voter = |&(node, log_end_offset): &(NodeId, i64)| QuorumReplica {
             node,
             log_end_offset,

@@ -16,6 +16,7 @@ fn apply(broker: &mut Broker, offset: i64, state: PartitionState) {
         id: ID.topic,
         name: "a".into(),
         configs: Vec::new(),
+        ..TopicRecord::default()
     };
     let partitions = PartitionsRecord {
         topic: ID.topic,

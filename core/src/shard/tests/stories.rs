@@ -228,23 +228,6 @@ fn a_producer_with_an_open_transaction_is_neither_evicted_nor_expired() {
 }
 
 #[test]
-fn transactions_count_only_when_durable_in_a_topic_that_opts_out_of_syncing() {
-    let mut broker = leader(TopicConfig {
-        flush_messages: 1_000,
-        ..TopicConfig::default()
-    });
-    let unsynced = |broker: &Broker| broker.replica().high_watermark() - broker.log().durable_end();
-    (0..3).for_each(|_| _ = broker.send_plain(b"a"));
-    assert!(unsynced(&broker) > 0);
-    broker.send(1, 0, b"a");
-    assert_eq!(unsynced(&broker), 0);
-    broker.end(1, true);
-    assert_eq!(unsynced(&broker), 0);
-    broker.send_plain(b"a");
-    assert_eq!(unsynced(&broker), 1);
-}
-
-#[test]
 fn a_marker_is_taken_when_the_journal_has_no_space_for_batches() {
     let mut broker = Broker::new(TopicConfig::default());
     broker.lead(1, Some(&[PEER]));
@@ -540,6 +523,7 @@ fn a_replica_outside_the_isr_does_not_compact_transactions() {
         id: ID.topic,
         name: "a".into(),
         configs: Vec::new(),
+        ..TopicRecord::default()
     };
     broker.context.image.apply(&[Record::Topic(topic)], 1);
     for (isr, cleaned_to) in [(vec![PEER], 0), (vec![PEER, NodeId(0)], 2)] {

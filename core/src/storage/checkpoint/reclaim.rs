@@ -31,7 +31,9 @@ impl Storage {
         if needs_space && !self.holds_enough_batches(turn) {
             self.grow(turn);
         }
-        let frees_anyway = (crowded || self.sheds_extents(turn)) && !self.lifecycle.is_stopping();
+        let is_wiping = self.journal.wipe().horizon().is_some();
+        let frees_anyway =
+            (crowded || is_wiping || self.sheds_extents(turn)) && !self.lifecycle.is_stopping();
         if needs_space || frees_anyway {
             // Producers also wait for the disk or for followers, so a waiter does not prove a shortage. Written-through
             // batches take almost no journal space, and are better kept in memory for readers.
@@ -79,6 +81,8 @@ impl Storage {
             let first = live.front().map_or(0, |block| block.seq);
             self.checkpoints.horizon = first + (live.len() as u64 / 2).max(1);
         }
+        let of_wipe = self.journal.wipe().horizon().unwrap_or(0);
+        self.checkpoints.horizon = self.checkpoints.horizon.max(of_wipe);
         self.write_oldest(turn, of_extents);
         let horizon = self.checkpoints.horizon;
         self.carry_oldest(turn, horizon);

@@ -40,25 +40,18 @@ impl Storage {
             }
         }
         // Freed space becomes usable only once a durable block names the new tail, so an empty block may be needed.
-        let wanted = self.journal.needs_space() || self.sheds_extents(turn);
-        let needed = (wanted && self.journal.owes_tail())
-            || self.wants_flush(turn)
-            || (wanted && planted!(turn, JournalReserveSpent));
-        let must_announce = needed || self.checkpoints.log().owes_proof();
+        let wanted = self.journal.needs_freeing() || self.sheds_extents(turn);
+        let needed =
+            (wanted && self.journal.owes_tail()) || (wanted && planted!(turn, JournalReserveSpent));
         if let Some(frames) = self.journal.take_frames(self.frames_ready()) {
-            let sync = self.must_sync(turn, &frames.changes) || must_announce;
-            return self.put_block(turn, frames, sync);
+            return self.put_block(turn, frames, true);
         }
+        let must_announce = needed || self.checkpoints.log().owes_proof();
         match must_announce
             .then(|| self.journal.empty_block(needed))
             .flatten()
         {
-            Some(empty) => {
-                if self.lifecycle.is_stopping() {
-                    self.journal.unsynced_acks = false;
-                }
-                self.put_block(turn, empty, true);
-            }
+            Some(empty) => self.put_block(turn, empty, true),
             None => self.attest(turn),
         }
     }
@@ -132,17 +125,14 @@ impl Storage {
         if let Some(error) = error {
             return self.journal_failed(turn, DiskAction::Write, error);
         }
-        if !block.synced && !planted!(turn, UnsyncedBlockIsDurable) {
-            return self.written_unsynced(turn, block.changes);
+        // Only an attestation has no sync.
+        if !block.synced {
+            return;
         }
         planted!(turn, JournalNeverReusesBlocks => block.tail = 0);
         self.journal.block_durable(block.seq, block.tail);
         self.checkpoints.proved(block.proof);
         self.journal.attest_at = Some(turn.after_ms(ATTEST_AFTER_MS));
-        self.journal.unsynced.flush_at = None;
-        for (id, end) in std::mem::take(&mut self.journal.unsynced.ends) {
-            self.batches_durable(id, end);
-        }
         // A partition's last batch in the block covers its earlier ones, which saves one event per batch.
         let mut changes = block.changes;
         if changes.len() > 1 {

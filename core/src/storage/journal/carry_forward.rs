@@ -37,7 +37,7 @@ impl Storage {
     /// Carries the tails that hold blocks before `horizon` and cannot be written behind.
     pub(in crate::storage) fn carry_oldest(&mut self, turn: &mut Turn, horizon: u64) {
         let is_paused = !self.write_behind.may_start_job(turn);
-        if !self.journal.needs_space() || !self.journal.has_space_to_carry(0, true) {
+        if !self.journal.needs_freeing() || !self.journal.has_space_to_carry(0, true) {
             return;
         }
         let is_old = |(seq, _): &(u64, PartitionId)| *seq < horizon;

@@ -11,14 +11,15 @@
 mod blocks;
 mod carry_forward;
 mod file;
-mod flush;
 mod recovery;
+mod wipe;
 mod write_through;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
+use self::wipe::Wipe;
 use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
 use crate::format::frame::may_be_extent;
@@ -35,7 +36,7 @@ const BLOCKS_PER_RING: u64 = 16;
 /// Connections that send much wait while this many frames are staged. Releasing a frame takes some microseconds.
 const CHANGES_STAGED: usize = 10_000;
 /// Pages kept for blocks without frames: two that free other blocks, because the ring's first page may free nothing,
-/// and one for the last sync of topics that opted out.
+/// and one to spare.
 const LAST_PAGES: u64 = 3;
 /// The pause after a failed write-behind, checkpoint write or growth.
 pub const RETRY_AFTER_MS: u64 = 500;
@@ -70,14 +71,6 @@ struct Staged {
     change: Change,
     pieces: usize,
     bytes: usize,
-}
-
-/// Batches that were acknowledged without a sync, because their topics opted out (`flush.rs`).
-#[derive(Clone, Debug, Default)]
-struct Unsynced {
-    ends: BTreeMap<PartitionId, Position>,
-    /// When `flush.ms` requires their sync.
-    flush_at: Option<Instant>,
 }
 
 /// Extension of the journal file (`file.rs`).
@@ -131,16 +124,14 @@ pub struct Journal {
     tail: u64,
     /// The newest block whose durability a later block attests.
     attested: u64,
-    /// The next block warns recovery that later blocks may be acknowledged without a sync.
-    unsynced_acks: bool,
     /// The newest block that may hold an extent.
     extents_to: u64,
     /// When an idle shard writes the block that attests its last one.
     attest_at: Option<Instant>,
     /// A request or a staged frame waits for space.
     is_waited_for: bool,
-    unsynced: Unsynced,
     growth: Growth,
+    wipe: Wipe,
     through: WriteThrough,
 }
 
@@ -160,12 +151,11 @@ impl Journal {
             in_flight: None,
             tail: 1,
             attested: 0,
-            unsynced_acks: false,
             extents_to: 0,
             attest_at: None,
             is_waited_for: false,
-            unsynced: Unsynced::default(),
             growth: Growth::default(),
+            wipe: Wipe::default(),
             through: WriteThrough {
                 min_bytes: min_bytes.unwrap_or(u64::MAX),
                 due: BTreeSet::new(),
@@ -199,18 +189,13 @@ impl Journal {
         self.is_half_full() || self.is_waited_for
     }
 
+    /// Whether old blocks must be freed now, for space or for a wipe.
+    pub fn needs_freeing(&self) -> bool {
+        self.needs_space() || self.wipe.horizon().is_some()
+    }
+
     pub fn is_growing(&self) -> bool {
         self.growth.is_running
-    }
-
-    /// Whether batches were acknowledged that are not synced yet.
-    pub fn has_unsynced(&self) -> bool {
-        !self.unsynced.ends.is_empty()
-    }
-
-    /// Makes the sync of those batches due now.
-    pub fn flush_now(&mut self, now: Instant) {
-        self.unsynced.flush_at = Some(now);
     }
 
     /// Forgets a pause that is over, so that it is no longer a deadline.
@@ -220,28 +205,28 @@ impl Journal {
         }
     }
 
-    /// The next attestation, flush or growth attempt that could run when it is due.
+    /// The next attestation or growth attempt that could run when it is due.
     pub fn deadline(&self) -> Option<Instant> {
         let is_free = !self.is_writing();
         let attest = self
             .attest_at
             .filter(|_| is_free && self.owes_attestation());
-        let flush = self
-            .unsynced
-            .flush_at
-            .filter(|_| is_free && self.ring.find_space(1).is_some());
         let growth = Some(self.growth.paused_until).filter(|until| until.0 > 0);
-        earliest([attest, flush, growth])
+        earliest([attest, growth])
     }
 
-    /// Whether every frame is synced and attested, and no write-through is in flight.
+    /// Whether every frame is synced and attested, and no other write is in flight.
     pub fn is_at_rest(&self) -> bool {
-        let is_written = self.unfinished() == 0 && self.through.ops == 0;
-        is_written && !self.owes_attestation() && !self.unsynced_acks && !self.has_unsynced()
+        let is_written = self.unfinished() == 0 && self.through.ops == 0 && !self.wipe.is_writing();
+        is_written && !self.owes_attestation()
     }
 
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    pub fn wipe(&self) -> &Wipe {
+        &self.wipe
     }
 
     pub fn ring(&self) -> &Ring {
@@ -444,19 +429,13 @@ impl Journal {
             changes,
         } = frames;
         assert!(!self.is_writing(), "two blocks in flight");
-        // Recovery must know that acknowledged records may be missing.
-        let is_announced = sync || changes.is_empty() || self.unsynced_acks;
-        assert!(
-            is_announced,
-            "a block is unsynced, but the journal is not marked for that"
-        );
+        assert!(sync || changes.is_empty(), "frames are not synced");
         let tail = self.tail;
         self.attest_at = None;
         self.attested = self.ring.durable_seq();
         let spec = BlockSpec {
             tail,
             proof,
-            unsynced_acks: self.unsynced_acks,
             incarnation: self.incarnation,
             written_ms,
         };
@@ -464,7 +443,9 @@ impl Journal {
             self.extents_to = self.ring.next_seq();
         }
         let oldest = self.ring.live().front().map(|it| it.page);
+        let has_frames = !pieces.is_empty();
         let (seq, pieces) = self.ring.next_block(page, pieces, spec);
+        self.wipe.written(page..self.ring.next_page(), has_frames);
         let overwrites = oldest.is_some_and(|it| (page..self.ring.next_page()).contains(&it));
         assert!(!overwrites, "a live block is overwritten");
         assert!(tail <= seq, "a block frees itself");

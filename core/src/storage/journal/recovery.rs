@@ -205,6 +205,9 @@ impl Storage {
             .notes
             .extend((blocks > 0).then_some(ShardEvent::TornTail { blocks }));
         self.journal.attach(recovered.ring, self.draws.number());
+        for page in recovered.written_pages {
+            self.journal.wipe.written(page..page + 1, true);
+        }
         self.checkpoints.resume(recovered.proof);
         // Partitions that have frames but neither a manifest nor a `Create` frame. Each must have been dropped.
         let mut unknown = BTreeSet::new();

@@ -163,12 +163,8 @@ impl Storage {
                 .log(&id)
                 .is_some_and(|it| it.topic_seen_at() <= *at)
         });
-        let mut config = *topic.effective();
+        let config = *topic.effective();
         let only = state.replicas == [me];
-        // A replica stays in the ISR after a power loss, so a replicated partition always syncs.
-        if !only {
-            config.flush_messages = 1;
-        }
         let dir = directory_of(turn, topic.name(), id);
         self.host(turn, id, dir, config);
         self.apply_tiering(image, id);
@@ -291,10 +287,6 @@ impl Storage {
             .filter(|_| !known || !planted!(turn, RecoveredLogKeepsDefaultConfig))
         {
             log.configure(config, turn.config.knobs);
-            // Batches that were acknowledged unsynced under the old config are synced now.
-            if log.counted_end() > log.durable_end() {
-                self.journal.flush_now(turn.now.mono);
-            }
         }
     }
 

@@ -40,10 +40,6 @@ impl Storage {
         if !is_able || (self.write_behind.counted_bytes() < most / 2 && !takes_all) {
             return;
         }
-        if self.journal.has_unsynced() {
-            // Only what is durable is written behind.
-            self.journal.flush_now(turn.now.mono);
-        }
         self.start_round(turn, if takes_all { 1 } else { most / SMALLEST_PART });
     }
 

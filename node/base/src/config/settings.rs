@@ -26,6 +26,7 @@ const REQUEST_MAX: &str = "socket.request.max.bytes";
 const IDLE: &str = "connections.max.idle.ms";
 const JOURNAL_MEMORY: &str = "journal.memory.bytes";
 const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
+const JOURNAL_WIPE: &str = "journal.wipe.ms";
 const MEMORY_LIMIT: &str = "memory.limit.bytes";
 const REMOTE_CACHE: &str = "remote.cache.bytes";
 const UPLOAD_INTERVAL: &str = "remote.upload.interval.ms";
@@ -182,6 +183,7 @@ impl BrokerSettings {
             OBJECT_BYTES => self.remote_object_bytes = Some(within(1 << 10..=1 << 30)?),
             UPLOAD_INTERVAL => self.upload_interval_ms = within(1..=i64::MAX as u64)?,
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
+            JOURNAL_WIPE => self.limits.wipe_ms = within(100..=86_400_000)?,
             PRINCIPAL_RULES => {
                 self.principal_rules =
                     PrincipalRules::parse(value).map_err(|why| invalid(format!("{name}: {why}")))?
@@ -317,6 +319,11 @@ impl BrokerSettings {
                 Limits::DEFAULT.through_bytes.to_string(),
                 "When this many bytes of one partition wait for the disk, they are synced directly in the segment \
                  and bypass the journal; 0 disables this.",
+            ),
+            (
+                JOURNAL_WIPE,
+                Limits::DEFAULT.wipe_ms.to_string(),
+                "The interval at which old records are moved from the journal into segments, and erased there.",
             ),
             (
                 MEMORY_LIMIT,

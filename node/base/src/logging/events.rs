@@ -279,7 +279,7 @@ fn storage_text(shard: &str, note: &ShardEvent) -> Option<String> {
              are evicted, and a batch that one of them retries is written twice"
         ),
         ShardEvent::LossyRestart => format!(
-            "{shard}: the last shutdown was not clean and a topic has opted out of syncing (flush.messages), so its \
+            "{shard}: an older build has crashed while a topic had flush.messages, so its \
              last acknowledged records may be lost"
         ),
         ShardEvent::TornTail { blocks } => torn_tail(shard, *blocks),

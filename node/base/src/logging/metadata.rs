@@ -397,6 +397,7 @@ mod tests {
             id: ID,
             name: "t".into(),
             configs: Vec::new(),
+            ..TopicRecord::default()
         });
         assert_eq!(apply(&[topic, led(0, 100_000, 1, &[1, 2, 3])]), [""; 0]);
         let failover = [

@@ -242,9 +242,8 @@ fn trace_in_queue<'a>(
         ),
         None => (
             format!("No worker of share group {group} was sent these records."),
-            "A new share group begins at the end of a topic, unless you add --group \
-             'NAME share.auto.offset.reset=earliest'. Check that the application keeps working \
-             after an error.",
+            "Check that the application keeps working after an error, and that its group has not set \
+             share.auto.offset.reset=latest.",
         ),
     };
     Trace {

@@ -10,7 +10,6 @@ use super::kafka_keys::File;
 use super::properties::Property;
 
 const HOUR_MS: i64 = 3_600_000;
-const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
 
 /// Kafka's other names for configs, each with the name that overrides it, and its unit in ms.
 const SYNONYMS: [(&str, &str, i64); 3] = [
@@ -84,11 +83,5 @@ fn add(
     // Only the two compaction lags can contradict each other. Without the minimum, compaction would remove records early.
     check_cluster_configs(&file.source.cluster_configs)
         .map_err(|why| file.fault(property, &why))?;
-    if name == FLUSH_MESSAGES && value != "1" {
-        file.source.warnings.push(format!(
-            "{origin}: where the cluster has this value, a topic with one replica acknowledges records before they \
-             are synced; without it Seedlog syncs every record"
-        ));
-    }
     Ok(())
 }

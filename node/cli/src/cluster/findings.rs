@@ -8,10 +8,10 @@ use seedlog_client::error::{ClientError, ClientErrorKind};
 use seedlog_client::queues;
 use seedlog_client::routing::Client;
 use seedlog_client::{groups, http};
-use seedlog_core::api::DescribedQuorum;
+use seedlog_core::api::{DescribedBroker, DescribedQuorum};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::OFFSETS_TOPIC;
+use seedlog_core::image::{DEFAULT_REPLICAS, OFFSETS_TOPIC};
 use seedlog_net::consumer::Offsets;
 
 use super::status::{Unhealthy, troubles};
@@ -31,6 +31,7 @@ pub enum Kind {
     DiskFull,
     Damaged,
     UnderReplicated,
+    OneReplica,
     RemoteStore,
     GroupLag,
 }
@@ -47,6 +48,7 @@ impl Kind {
             Kind::DiskFull => "disk-full",
             Kind::Damaged => "damaged",
             Kind::UnderReplicated => "under-replicated",
+            Kind::OneReplica => "one-replica",
             Kind::RemoteStore => "remote-store",
             Kind::GroupLag => "group-lag",
         }
@@ -101,6 +103,35 @@ const PARTITION_STATES: [(Kind, &str, &str); 3] = [
     ),
 ];
 
+/// The other problems that a node's metrics count, in the form of [`PARTITION_STATES`].
+const NODE_STATES: [(Kind, &str, &str); 5] = [
+    (
+        Kind::NotReady,
+        "seedlog_broker_unresponsive_shards",
+        "shards that do not respond",
+    ),
+    (
+        Kind::BrokerDown,
+        "seedlog_cluster_fenced_nodes",
+        "fenced nodes",
+    ),
+    (
+        Kind::DiskFull,
+        "seedlog_disk_full",
+        "full disks on this node",
+    ),
+    (
+        Kind::Damaged,
+        "seedlog_broker_faulty_replicas",
+        "replicas with records that this node cannot read",
+    ),
+    (
+        Kind::RemoteStore,
+        "seedlog_remote_stalled_partitions",
+        "partitions that this node cannot upload",
+    ),
+];
+
 /// Asks every broker. Groups count from a lag of `least_lag` records on.
 pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, CommandError> {
     let outage = |client: &mut Client| cluster::problems(|it| client.call(it)).map(|it| it.outage);
@@ -120,9 +151,11 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
             }
             other => other?,
         };
-    let (mut found, full) = of_nodes(client, &quorum)?;
+    let brokers = cluster::cluster(client)?.brokers;
+    let (mut found, full) = of_nodes(client, &brokers, &quorum);
     let all = cluster::partitions(client)?;
     found.extend(of_partitions(&troubles(client, &all, &targets)?, &full));
+    found.extend(one_replica(&all, brokers.len()));
     let lagging = if found.iter().any(|it| it.kind == Kind::NoController) {
         Err(NO_CONTROLLER.into())
     } else {
@@ -145,14 +178,12 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
 /// Returns the problems of whole nodes, and the brokers whose disks are full.
 fn of_nodes(
     client: &mut Client,
+    brokers: &[DescribedBroker],
     quorum: &DescribedQuorum,
-) -> Result<(Vec<Finding>, BTreeSet<NodeId>), ClientError> {
-    let (brokers, mut found, mut full) = (
-        cluster::cluster(client)?.brokers,
-        Vec::new(),
-        BTreeSet::new(),
-    );
-    for broker in &brokers {
+) -> (Vec<Finding>, BTreeSet<NodeId>) {
+    let mut found = Vec::new();
+    let mut full = BTreeSet::new();
+    for broker in brokers {
         let name = format!(
             "broker {} ({}:{})",
             broker.node.0,
@@ -206,7 +237,20 @@ fn of_nodes(
             ));
         }
     }
-    Ok((found, full))
+    (found, full)
+}
+
+/// Names the topics that one lost disk would destroy, although the cluster has other brokers.
+fn one_replica(all: &Partitions, brokers: usize) -> Option<Finding> {
+    let single = all
+        .iter()
+        .filter(|(_, it)| brokers > 1 && it.replicas.len() == 1);
+    let topics = BTreeSet::from_iter(single.map(|(key, _)| key.topic.clone()));
+    let factor = brokers.min(DEFAULT_REPLICAS);
+    let message = format!(
+        "topics with one replica; `seedlog cluster reassign TOPIC --replication-factor {factor}` adds more"
+    );
+    Finding::about(Kind::OneReplica, &message, Vec::from_iter(topics))
 }
 
 fn of_partitions(troubles: &[Unhealthy], full: &BTreeSet<NodeId>) -> Vec<Finding> {
@@ -349,36 +393,17 @@ pub fn of_node(address: &str) -> Result<Vec<Finding>, ClientError> {
             format!("{address} serves none of Seedlog's metrics"),
         )),
     }
-    let others = [
-        (
-            Kind::NotReady,
-            "seedlog_broker_unresponsive_shards",
-            "shards that do not respond",
-        ),
-        (
-            Kind::BrokerDown,
-            "seedlog_cluster_fenced_nodes",
-            "fenced nodes",
-        ),
-        (
-            Kind::DiskFull,
-            "seedlog_disk_full",
-            "full disks on this node",
-        ),
-        (
-            Kind::Damaged,
-            "seedlog_broker_faulty_replicas",
-            "replicas with records that this node cannot read",
-        ),
-        (
-            Kind::RemoteStore,
-            "seedlog_remote_stalled_partitions",
-            "partitions that this node cannot upload",
-        ),
-    ];
-    for (kind, metric, message) in PARTITION_STATES.into_iter().chain(others) {
+    for (kind, metric, message) in PARTITION_STATES.into_iter().chain(NODE_STATES) {
         let count = value(metric).filter(|it| *it > 0);
         found.extend(count.map(|count| Finding::new(kind, format!("{message} ({count})"))));
     }
+    let has_peers = value("seedlog_cluster_nodes").is_some_and(|it| it > 1);
+    let single = value("seedlog_cluster_one_replica_partitions").filter(|it| has_peers && *it > 0);
+    found.extend(single.map(|count| {
+        Finding::new(
+            Kind::OneReplica,
+            format!("partitions with one replica ({count})"),
+        )
+    }));
     Ok(found)
 }

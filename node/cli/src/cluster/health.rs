@@ -82,7 +82,7 @@ impl Health {
     fn fails(&self, finding: &Finding) -> bool {
         match finding.kind {
             Kind::UnderReplicated => self.strict,
-            Kind::RemoteStore => false,
+            Kind::OneReplica | Kind::RemoteStore => false,
             Kind::GroupLag => self.max_lag.is_some(),
             _ => true,
         }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use seedlog_base::logging::writer::report_error;
 use seedlog_base::random;
 use seedlog_client::error::{ClientError, Retries, check_code};
+use seedlog_client::position::Position;
 use seedlog_client::records::READ_LIMITS;
 use seedlog_client::routing::Client;
 use seedlog_client::{groups, queues, response};
@@ -76,9 +77,6 @@ fn start_queues(
         return Ok(());
     }
     let starts = reader.options.from.offsets(client, topic, &reader.ends)?;
-    let skips_records = starts
-        .iter()
-        .any(|(index, offset)| *offset < reader.ends[index]);
     let starts = starts
         .into_iter()
         .map(|(index, offset)| (TopicPartition::new(topic.name(), index), offset));
@@ -86,10 +84,22 @@ fn start_queues(
         Err(failure) if failure.code() == ErrorCode::NonEmptyGroup => {}
         other => return Ok(other?),
     }
-    if skips_records && !has_begun(client)? {
+    // Whoever may not read the configs cannot know where the group begins.
+    let configs = groups::configs(client, group).unwrap_or_default();
+    let reset = configs
+        .iter()
+        .find(|it| it.name == "share.auto.offset.reset");
+    let is_as_asked = matches!(
+        (
+            reset.and_then(|it| it.value.as_deref()),
+            &reader.options.from
+        ),
+        (Some("earliest") | None, Position::Start) | (Some("latest"), Position::End)
+    );
+    if !is_as_asked && !has_begun(client)? {
         report_error(&format!(
-            "warning: group {group} has members, so it begins on {} by its share.auto.offset.reset, which skips the present \
-             records unless it is earliest; to get them, stop the members and run `seedlog group reset`",
+            "warning: group {group} has members, so it begins on {} by its share.auto.offset.reset, and not at --from; to change \
+             that, stop the members and run `seedlog group reset`",
             topic.name()
         ));
     }

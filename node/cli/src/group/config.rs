@@ -1,8 +1,9 @@
 //! `seedlog group config`: shows and changes the configs of a group, which need not exist yet.
 
 use clap::Args;
-use seedlog_client::topics::{alter_resource, configs_in, configs_request};
-use seedlog_core::api::{ConfigChange, RESOURCE_GROUP, Request};
+use seedlog_client::groups;
+use seedlog_client::topics::alter_resource;
+use seedlog_core::api::{ConfigChange, RESOURCE_GROUP};
 use serde_json::json;
 
 use crate::cluster::config::{assignment, check_deleted, deletions, print_configs};
@@ -32,8 +33,7 @@ pub fn config(options: &Config, output: Output) -> Result<(), CommandError> {
     let changes = [options.changes.clone(), deletions(&options.unset)].concat();
     let owner = format!("group {name}");
     if changes.is_empty() {
-        let request = Request::DescribeConfigs(configs_request(RESOURCE_GROUP, name));
-        return print_configs(configs_in(client.call(&request)?, &owner)?, output);
+        return print_configs(groups::configs(client, name)?, output);
     }
     check_deleted(client, RESOURCE_GROUP, name, &owner, &options.unset)?;
     let names = Vec::from_iter(changes.iter().map(|it| it.name.clone()));

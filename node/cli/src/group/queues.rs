@@ -2,12 +2,10 @@
 
 use seedlog_base::logging::escape;
 use seedlog_client::error::ClientError;
+use seedlog_client::groups;
 use seedlog_client::queues::{Queues, is_share_config, open_offsets_json, queues_of, state_of};
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{configs_in, configs_request};
-use seedlog_core::api::{
-    DescribedConfig, RESOURCE_GROUP, Request, SOURCE_DEFAULT, SharePartitionOffset,
-};
+use seedlog_core::api::{DescribedConfig, SOURCE_DEFAULT, SharePartitionOffset};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::{Value, json};
 
@@ -34,8 +32,7 @@ fn lag(queue: &SharePartitionOffset) -> Option<i64> {
 impl ShareDetails {
     pub fn of(client: &mut Client, group: &str) -> Result<ShareDetails, ClientError> {
         let queues = queues_of(client, group)?;
-        let request = Request::DescribeConfigs(configs_request(RESOURCE_GROUP, group));
-        let configs = match configs_in(client.call(&request)?, &format!("group {group}")) {
+        let configs = match groups::configs(client, group) {
             Err(error) if error.code() == ErrorCode::GroupAuthorizationFailed => None,
             other => Some(
                 other?

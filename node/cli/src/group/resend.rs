@@ -18,8 +18,8 @@ pub struct Resend {
     /// Write the records instead of only counting them. Every group that reads their topics gets them again.
     #[arg(long)]
     execute: bool,
-    /// Also send a copy whose record is no longer in its topic. Whoever may write to the dead letter topic could have
-    /// forged it.
+    /// Also send the letters that cannot be verified, such as a copy whose record is no longer in its topic. Whoever may
+    /// write to the dead letter topic could have forged them.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -45,6 +45,11 @@ pub fn resend(options: &Resend, output: Output) -> Result<(), CommandError> {
     }
     if options.execute && !summary.is_complete() {
         return Err(CommandError::failed("some letters wait for a later resend"));
+    }
+    if options.execute && summary.has_lost_jobs() {
+        return Err(CommandError::failed(
+            "some jobs are no longer in their topics",
+        ));
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Decides the configs of a copy.
 //!
 //! It gets the source's effective values, or a source's default of 30 days would become the target's 7. It gets nothing
-//! about replicas or tiering, and no `flush.*`, because Kafka's default there opts out of syncing.
+//! about replicas or tiering, and no `flush.*`, which have no effect here.
 
 use std::collections::BTreeMap;
 

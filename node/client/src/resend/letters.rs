@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use seedlog_core::image::DEAD_LETTERS_TOPIC;
 use seedlog_net::consumer::TopicPartition;
 use seedlog_net::dead_letters::{HEADER_PREFIX, Origin};
 use seedlog_net::records::Record;
@@ -21,6 +22,7 @@ pub struct Summary {
     pub dead_letter_topic: String,
     /// The number of resent records, by topic.
     pub topics: BTreeMap<String, u64>,
+    /// The letters without a copy whose records are gone.
     without_copy: u64,
     of_others: u64,
     repeated: u64,
@@ -35,12 +37,17 @@ impl Summary {
         self.waiting.is_empty() && !self.has_unreached
     }
 
+    /// Whether a job can never go back.
+    pub fn has_lost_jobs(&self) -> bool {
+        self.without_copy > 0
+    }
+
     /// Says in words which letters do not go back.
     pub fn notes(&self) -> Vec<String> {
         let counts = [
             (
                 self.without_copy,
-                "letters without a copy, which needs errors.deadletterqueue.copy.record.enable",
+                "letters without a copy whose records retention or compaction has removed",
             ),
             (self.of_others, "records that are not letters of this group"),
             (
@@ -78,11 +85,13 @@ impl Summary {
     }
 }
 
-/// The copy in a letter, on its way back.
+/// The job of a letter, on its way back.
 pub struct Job {
     pub origin: Origin,
-    /// The copy. Its last header names the letter.
+    /// The record to write. Its last header names the letter.
     pub record: Record,
+    /// Whether the letter has no copy, so that `record` is empty until [`Job::fill`].
+    pub is_pointer: bool,
     pub letter_offset: i64,
     /// The record is no older than this.
     pub letter_timestamp: i64,
@@ -94,6 +103,14 @@ impl Job {
     /// Whether this record was resent from the job's letter.
     pub fn is(&self, record: &Record) -> bool {
         record.headers.last() == self.record.headers.last()
+    }
+
+    /// Takes the key, the value and the headers of the record that the letter points to.
+    pub fn fill(&mut self, original: Record) {
+        let copy = Origin::copy_in(original).unwrap_or_default();
+        self.record.key = copy.key;
+        self.record.value = copy.value;
+        self.record.headers.splice(..0, copy.headers);
     }
 
     /// Whether the job is a true copy of this record.
@@ -109,6 +126,8 @@ pub enum Fate {
     Written,
     /// An earlier resend has written it.
     Found,
+    /// Its letter has no copy, and its record is gone.
+    Gone,
     /// It is not written, for this reason.
     Waits(String),
     /// Its write has failed for this reason, and may still take effect.
@@ -141,20 +160,17 @@ impl Letters {
     pub fn job_in(&mut self, partition: &TopicPartition, letter: Record) -> Option<Job> {
         let (letter_offset, letter_timestamp) = (letter.offset, letter.timestamp);
         let Some(origin) = Origin::of(&letter).filter(|it| it.group == self.group) else {
-            self.summary.of_others += 1;
+            // All groups share the default topic.
+            self.summary.of_others += u64::from(partition.topic != DEAD_LETTERS_TOPIC);
             return None;
         };
-        let Some(mut record) = Origin::copy_in(letter) else {
-            self.summary.without_copy += 1;
-            return None;
-        };
+        let copy = Origin::copy_in(letter);
+        let is_pointer = copy.is_none();
+        let mut record = copy.unwrap_or_default();
         let mut hasher = DefaultHasher::new();
-        let place = (
-            &origin.partition.topic,
-            origin.partition.index,
-            origin.offset,
-        );
-        (place, &record.key, &record.value, &record.headers).hash(&mut hasher);
+        (&origin.partition.topic, &origin.topic_id).hash(&mut hasher);
+        (origin.partition.index, origin.offset).hash(&mut hasher);
+        (&record.key, &record.value, &record.headers).hash(&mut hasher);
         if self.seen.len() == SEEN_MAX {
             self.seen.clear();
         }
@@ -170,6 +186,7 @@ impl Letters {
         Some(Job {
             origin,
             record,
+            is_pointer,
             letter_offset,
             letter_timestamp,
             is_in_doubt: false,
@@ -200,6 +217,7 @@ impl Letters {
                     .or_default() += 1
             }
             Fate::Found => self.summary.repeated += 1,
+            Fate::Gone => self.summary.without_copy += 1,
             Fate::Waits(why) | Fate::InDoubt(why) => {
                 self.count_waiting(partition, job.letter_offset, why)
             }

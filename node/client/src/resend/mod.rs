@@ -16,12 +16,11 @@ use seedlog_base::random;
 use seedlog_core::api::AcknowledgeType::{Accept, Release, Renew};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::consumer::{
-    EARLIEST, LATEST, Outcomes, TopicPartition, Worker, metadata_request, read_acquired,
-};
+use seedlog_core::image::DEAD_LETTERS_TOPIC;
+use seedlog_net::consumer::{EARLIEST, LATEST, Outcomes, TopicPartition, Worker, read_acquired};
 
 use crate::error::{ClientError, ClientErrorKind};
-use crate::queues::{open_offsets_request, queues_in};
+use crate::queues::{Queues, open_offsets_request, queues_in};
 use crate::records::READ_LIMITS;
 use crate::response;
 use crate::topics::{configs_in, configs_request};
@@ -29,7 +28,7 @@ pub use letters::Summary;
 use letters::{Fate, Job, Letters};
 use sender::Sender;
 pub use transport::{Destination, Transport, run_blocking};
-use transport::{call, list_offset, read};
+use transport::{call, describe_topic, list_offset, read};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 /// The configs of `GROUP.resend`. A lock must outlast the search for one fetch's records.
@@ -91,6 +90,19 @@ async fn dead_letter_topic(
     })
 }
 
+async fn queues(transport: &mut impl Transport, group: &str) -> Result<Queues, ClientError> {
+    let to = Destination::Coordinator(group);
+    let response = call(
+        transport,
+        to,
+        open_offsets_request(group),
+        &format!("group {group}"),
+    )
+    .await?;
+    let described = response!(DescribeShareGroupOffsets, response).groups.pop();
+    queues_in(&described.unwrap_or_default())
+}
+
 impl<T: Transport> Resend<T> {
     /// Finds the group's dead letters, and changes nothing. With `is_forced`, a copy need not equal its original.
     pub async fn new(
@@ -100,20 +112,12 @@ impl<T: Transport> Resend<T> {
     ) -> Result<Resend<T>, ClientError> {
         let name = dead_letter_topic(&mut transport, group).await?;
         let letters = Letters::new(group, &name);
-        let request = Request::Metadata(metadata_request([&name[..]]));
-        let topic = match call(
-            &mut transport,
-            Destination::Any,
-            request,
-            &format!("topic {name}"),
-        )
-        .await
-        {
+        let topic = match describe_topic(&mut transport, &name).await {
             // The first letter creates the topic.
             Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {
                 TopicMetadata::default()
             }
-            other => response!(Metadata, other?).topics.pop().unwrap_or_default(),
+            other => other?,
         };
         let mut ends = BTreeMap::new();
         for partition in topic
@@ -131,6 +135,10 @@ impl<T: Transport> Resend<T> {
         };
         let mut sender = Sender::default();
         sender.is_forced = is_forced;
+        if worker.topic.name != DEAD_LETTERS_TOPIC {
+            let all = queues(&mut transport, group).await?.into_iter();
+            sender.delivered = Some(all.map(|(key, it)| (key, it.end_offset)).collect());
+        }
         Ok(Resend {
             transport,
             worker,
@@ -147,19 +155,8 @@ impl<T: Transport> Resend<T> {
         &mut self,
         partition: &TopicPartition,
     ) -> Result<SharePartitionOffset, ClientError> {
-        let group = &self.worker.group;
-        let (to, subject) = (Destination::Coordinator(group), format!("group {group}"));
-        let response = call(
-            &mut self.transport,
-            to,
-            open_offsets_request(group),
-            &subject,
-        )
-        .await?;
-        let described = response!(DescribeShareGroupOffsets, response).groups.pop();
-        Ok(queues_in(&described.unwrap_or_default())?
-            .remove(partition)
-            .unwrap_or_default())
+        let mut all = queues(&mut self.transport, &self.worker.group).await?;
+        Ok(all.remove(partition).unwrap_or_default())
     }
 
     /// Counts what [`Resend::run`] would do.
@@ -317,7 +314,7 @@ impl<T: Transport> Resend<T> {
         }
         for (job, fate) in self.sender.send(&mut self.transport, jobs).await {
             self.letters.count(partition, &job, &fate);
-            if matches!(fate, Fate::Written | Fate::Found) {
+            if matches!(fate, Fate::Written | Fate::Found | Fate::Gone) {
                 outcomes.insert(job.letter_offset, Accept);
                 continue;
             }

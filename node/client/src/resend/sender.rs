@@ -1,19 +1,22 @@
 //! Writes jobs to the partitions that they came from.
 //!
 //! Whoever may write to the dead letter topic can forge a letter, and a resend has its own user's rights. So a job goes
-//! back only if its partition still has the same record, or if that user insists.
+//! back only if its partition still has the same record, or if that user insists. A letter without a copy proves no
+//! knowledge of its record, so it must point to an offset that its group has been delivered.
 
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
 use seedlog_core::batch::sequence_after;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::consumer::{EARLIEST, LATEST, TopicPartition};
+use seedlog_net::consumer::{EARLIEST, LATEST, Offsets, TopicPartition};
 use seedlog_net::proxy::{produce_request, size_bound};
 use seedlog_net::records;
 
 use super::letters::{Fate, Job};
-use super::transport::{Destination, Transport, call, committed_end, list_offset, read};
+use super::transport::{
+    Destination, Transport, call, committed_end, describe_topic, list_offset, read,
+};
 use crate::error::ClientError;
 use crate::response;
 
@@ -28,6 +31,9 @@ const REFUSALS: [ErrorCode; 3] = [
     ErrorCode::InvalidRecord,
 ];
 const UNVERIFIED: &str = "their topic no longer has the same record, so the copy may be forged or outdated; --force sends it";
+const NOT_DELIVERED: &str = "they point to records that the group has not been delivered, so they may be forged; --force sends those records";
+const OTHER_TOPIC: &str =
+    "they point into another topic of the same name; --force sends the records at their offsets";
 
 /// Jobs of one partition, each with its fate once that is known.
 type Jobs = [(Job, Option<Fate>)];
@@ -59,33 +65,42 @@ async fn find_written(
     .await
 }
 
-/// Lets each job wait that is not a true copy of its record.
-async fn verify(
+/// Reads the jobs' records. A letter without a copy gets its record, and unless `is_forced` a false copy waits.
+async fn read_originals(
     transport: &mut impl Transport,
     partition: &TopicPartition,
     jobs: &mut Jobs,
+    is_forced: bool,
 ) -> Result<(), ClientError> {
+    let wanted = undecided(jobs).filter(|(job, _)| job.is_pointer || !is_forced);
+    let mut unmatched = Vec::from_iter(wanted);
+    if unmatched.is_empty() {
+        return Ok(());
+    }
     let start = list_offset(transport, partition, EARLIEST).await?.offset;
     let end = list_offset(transport, partition, LATEST).await?.offset;
-    let mut offsets = Vec::from_iter(undecided(jobs).map(|it| it.0.origin.offset));
+    let mut offsets = Vec::from_iter(unmatched.iter().map(|(job, _)| job.origin.offset));
     offsets.retain(|it| (start..end).contains(it));
     offsets.sort_unstable();
-    let mut is_true = vec![false; jobs.len()];
     for run in Vec::from_iter(offsets.chunk_by(|one, next| next - one <= NEARBY)) {
-        read(
-            transport,
-            partition,
-            run[0]..run[run.len() - 1] + 1,
-            |record| {
-                for ((job, _), is_true) in jobs.iter().zip(&mut is_true) {
-                    *is_true |= job.origin.offset == record.offset && job.is_copy_of(&record);
+        let offsets = run[0]..run[run.len() - 1] + 1;
+        read(transport, partition, offsets, |record| {
+            unmatched.retain_mut(|(job, _)| {
+                let is_its = job.origin.offset == record.offset;
+                if is_its && job.is_pointer {
+                    job.fill(record.clone());
                 }
-            },
-        )
+                !(is_its && job.is_copy_of(&record))
+            });
+        })
         .await?;
     }
-    for ((_, fate), _) in jobs.iter_mut().zip(is_true).filter(|it| !it.1) {
-        fate.get_or_insert(Fate::Waits(UNVERIFIED.into()));
+    for (job, fate) in unmatched {
+        *fate = Some(if job.is_pointer {
+            Fate::Gone
+        } else {
+            Fate::Waits(UNVERIFIED.into())
+        });
     }
     Ok(())
 }
@@ -94,6 +109,8 @@ async fn verify(
 pub struct Sender {
     /// Whether jobs go back although their record is gone, or differs.
     pub is_forced: bool,
+    /// The first offset that the group has never been delivered, by partition. `None` if nobody can forge a letter.
+    pub delivered: Option<Offsets>,
     /// Whether jobs only count as written.
     pub is_preview: bool,
     producer_id: Option<i64>,
@@ -141,8 +158,9 @@ impl Sender {
     ) -> Result<(), ClientError> {
         find_written(transport, partition, jobs).await?;
         if !self.is_forced {
-            verify(transport, partition, jobs).await?;
+            self.verify_pointers(transport, partition, jobs).await?;
         }
+        read_originals(transport, partition, jobs, self.is_forced).await?;
         // After a refusal, each job goes alone, so that only the refused ones wait.
         let mut bytes_max = BATCH_BYTES;
         loop {
@@ -167,6 +185,33 @@ impl Sender {
                 Err(_) => bytes_max = 0,
             }
         }
+    }
+
+    /// Lets each letter without a copy wait that may point to another record than its job.
+    async fn verify_pointers(
+        &self,
+        transport: &mut impl Transport,
+        partition: &TopicPartition,
+        jobs: &mut Jobs,
+    ) -> Result<(), ClientError> {
+        let pointers = Vec::from_iter(undecided(jobs).filter(|(job, _)| job.is_pointer));
+        if pointers.is_empty() {
+            return Ok(());
+        }
+        let id = describe_topic(transport, &partition.topic)
+            .await?
+            .id
+            .to_base64();
+        let delivered = self.delivered.as_ref();
+        let end = delivered.map_or(i64::MAX, |it| it.get(partition).copied().unwrap_or(0));
+        for (job, fate) in pointers {
+            if job.origin.topic_id.as_ref().is_some_and(|it| *it != id) {
+                *fate = Some(Fate::Waits(OTHER_TOPIC.into()));
+            } else if job.origin.offset >= end {
+                *fate = Some(Fate::Waits(NOT_DELIVERED.into()));
+            }
+        }
+        Ok(())
     }
 
     /// Writes one batch as an idempotent producer, so that a retry repeats nothing.

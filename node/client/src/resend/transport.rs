@@ -89,6 +89,24 @@ pub async fn call(
     }
 }
 
+pub async fn describe_topic(
+    transport: &mut impl Transport,
+    name: &str,
+) -> Result<TopicMetadata, ClientError> {
+    let request = Request::Metadata(metadata_request([name]));
+    let response = call(
+        transport,
+        Destination::Any,
+        request,
+        &format!("topic {name}"),
+    )
+    .await?;
+    Ok(response!(Metadata, response)
+        .topics
+        .pop()
+        .unwrap_or_default())
+}
+
 pub async fn list_offset(
     transport: &mut impl Transport,
     partition: &TopicPartition,

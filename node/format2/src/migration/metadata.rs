@@ -88,6 +88,7 @@ fn records(old: &Contents, stamp: &Stamp, epoch: i32) -> Vec<Record> {
             id: *id,
             name: topic.name.clone(),
             configs: configs.collect(),
+            ..TopicRecord::default()
         }));
         records.push(Record::Partitions(PartitionsRecord {
             topic: *id,

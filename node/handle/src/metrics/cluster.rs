@@ -21,7 +21,7 @@ type PartitionGauge = (
     fn(&Topic, &PartitionState, NodeId) -> bool,
 );
 
-const PARTITION_GAUGES: [PartitionGauge; 8] = [
+const PARTITION_GAUGES: [PartitionGauge; 9] = [
     (
         "cluster_partitions",
         "Partitions in the cluster",
@@ -41,6 +41,11 @@ const PARTITION_GAUGES: [PartitionGauge; 8] = [
         "cluster_under_replicated_partitions",
         "Partitions with a replica out of sync, not counting those that a reassignment adds",
         |_, it, _| it.isr.len() < it.former_replicas().len(),
+    ),
+    (
+        "cluster_one_replica_partitions",
+        "Partitions that have one replica, and are not being given more",
+        |_, it, _| it.final_replicas().len() == 1,
     ),
     (
         "cluster_reassigning_partitions",

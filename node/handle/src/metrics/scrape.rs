@@ -265,6 +265,11 @@ impl Scrape {
             each(|it| it.journal.used_bytes),
         )?;
         page.gauges(
+            "seedlog_journal_wiping",
+            "Whether old records are due to be erased from the journal's file, and are still there",
+            each(|it| it.journal.is_wiping.into()),
+        )?;
+        page.gauges(
             "seedlog_journal_size_bytes",
             "The present size of the journal",
             each(|it| it.journal.size_bytes),

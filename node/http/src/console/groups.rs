@@ -297,7 +297,11 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
         let configs = super::topics::configs(survey, RESOURCE_GROUP, id);
         let (open, configs) = tokio::join!(open_offsets(survey, coordinator, id), configs);
         object["open_offsets"] = json!(survey.note("open offsets", open));
-        object["configs"] = json!(survey.note("configs", configs));
+        object["configs"] = json!(survey.note("configs", configs).map(|mut all| {
+            group.described.correct(&mut all);
+            all.retain(|it| queues::is_share_config(&it.name));
+            Value::from_iter(all.iter().map(super::topics::config_json))
+        }));
     }
     Ok(object)
 }

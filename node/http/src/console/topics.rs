@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_client::archives::TopicArchive;
 use seedlog_client::cluster::{Disk, TopicPartition};
 use seedlog_client::mirrors::mark_in;
-use seedlog_client::queues::is_share_config;
 use seedlog_client::topics::Isolation::ReadUncommitted;
 use seedlog_client::topics::{
     EARLIEST, LATEST, config_source, configs_in, configs_request, topic_ref,
@@ -100,16 +99,12 @@ pub async fn configs(
     survey: &Survey<'_>,
     resource_type: i8,
     name: &str,
-) -> Result<Value, ApiError> {
+) -> Result<Vec<DescribedConfig>, ApiError> {
     let request = Request::DescribeConfigs(DescribeConfigsRequest {
         include_documentation: true,
         ..configs_request(resource_type, name)
     });
-    let configs = configs_in(survey.ask(survey.node(), request).await?, name)?;
-    let shown = configs
-        .iter()
-        .filter(|it| resource_type != RESOURCE_GROUP || is_share_config(&it.name));
-    Ok(shown.map(config_json).collect())
+    Ok(configs_in(survey.ask(survey.node(), request).await?, name)?)
 }
 
 pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
@@ -120,7 +115,11 @@ pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
         survey.stable_to_end(&all),
         survey.disks(Some(vec![sizes])),
         troubles(survey, &all),
-        configs(survey, RESOURCE_TOPIC, name),
+        async {
+            configs(survey, RESOURCE_TOPIC, name)
+                .await
+                .map(|all| Value::from_iter(all.iter().map(config_json)))
+        },
         survey.topic_configs(&STATE_CONFIGS),
     );
     let state = states.get(name).map_or(&[][..], Vec::as_slice);

@@ -185,13 +185,13 @@ fn letters_go_back_once_from_the_command_line_and_over_http() {
     reject(2, 3);
     let preview = run(&broker, "group resend g");
     assert!(
-        preview.starts_with("would resend 2 records from dlq.t to t\nletters without a copy"),
+        preview.starts_with("would resend 3 records from dlq.t to t\n"),
         "{preview}"
     );
     assert_eq!(topic(), "0 1 2 3 ");
-    assert!(run(&broker, "group resend g --execute").starts_with("resent 2 records"));
+    assert!(run(&broker, "group resend g --execute").starts_with("resent 3 records"));
     assert!(run(&broker, "group resend g --execute").starts_with("no letter"));
-    assert_eq!(topic(), "0 1 2 3 1 2 ");
+    assert_eq!(topic(), "0 1 2 3 0 1 2 ");
 
     // A job that fails again has a new letter.
     reject(2, 5);
@@ -201,9 +201,10 @@ fn letters_go_back_once_from_the_command_line_and_over_http() {
         [resend(), resend()],
         [json!([{"topic_name": "t", "records": 2}]), json!([])]
     );
-    assert_eq!(topic(), "0 1 2 3 1 2 3 1 ");
+    assert_eq!(topic(), "0 1 2 3 0 1 2 3 0 ");
+    run(&broker, "group config g errors.deadletterqueue.topic.name=");
     assert!(
-        client_refused(&broker, &words("group resend g.resend"))
+        client_refused(&broker, &words("group resend g"))
             .contains("errors.deadletterqueue.topic.name")
     );
 }
@@ -407,4 +408,86 @@ fn a_resend_has_the_rights_of_its_user() {
         || resend().body.to_string(),
         |it| it.contains("\"records\":1"),
     );
+}
+
+#[test]
+fn without_a_config_or_a_right_a_failed_job_has_a_letter_that_only_points_to_it() {
+    let site = Site::new("dead-letters-default");
+    let (run, webs) = secured(&site);
+    let admin = as_user(&webs[0], "admin", PASSWORD);
+    run("topic create t");
+    let jobs = values(&[json!("rejected"), json!("exhausted")]);
+    admin.post("/topics/t", jobs).ok();
+    let password = site.0.join("password");
+    run(&format!(
+        "user set ann --password-file {}",
+        password.display()
+    ));
+    run("acl add --allow ann --group g --topic t --operation read");
+    let ann = as_user(&webs[0], "ann", PASSWORD);
+    until(
+        || ann.get("/topics").body.to_string(),
+        |it| it == r#"["t"]"#,
+    );
+    for kind in [
+        "reject", "release", "release", "release", "release", "release",
+    ] {
+        acknowledge(&ann, kind, &receive(&ann, 1)).ok();
+    }
+    until(
+        || run("group describe g"),
+        |it| it.contains("start=2 open=0"),
+    );
+    let letters = run("consume __seedlog_dead_letters --until-end -o json");
+    assert_eq!(letters.matches(r#""value":null"#).count(), 2, "{letters}");
+    assert_eq!(admin.get("/topics").ok(), json!(["t"]));
+    let forged = admin.post("/topics/__seedlog_dead_letters", values(&[json!(0)]));
+    assert!(
+        !forged.body.to_string().contains(r#""offset":2"#),
+        "{}",
+        forged.body
+    );
+    assert!(run("group resend g --execute").starts_with("resent 2 records"));
+    assert!(run("group resend g --execute").starts_with("no letter"));
+    assert_eq!(
+        column(&receive(&ann, 9), "value"),
+        json!(["rejected", "exhausted"])
+    );
+}
+
+#[test]
+fn a_letter_without_a_copy_sends_back_no_other_record_than_its_job() {
+    let site = Site::new("dead-letters-pointers");
+    let (broker, webs) = with_jobs(&site, 1, "errors.deadletterqueue.topic.name=dlq.t");
+    let reject = |count, start| {
+        acknowledge(&webs[0], "reject", &receive(&webs[0], count)).ok();
+        wait_for_output(
+            &broker,
+            "group describe g",
+            &format!("start={start} open=0"),
+        );
+    };
+    reject(2, 2);
+    run(&broker, "topic trim t --to 1 --execute");
+    let out = incomplete_resend(&broker);
+    assert!(
+        out.starts_with("resent 1 records") && out.contains("has removed: 1"),
+        "{out}"
+    );
+    assert!(run(&broker, "group resend g --execute").starts_with("no letter"));
+
+    client_with(&broker, &words("produce payments"), b"paid\n");
+    let origin = ["group=g", "topic=payments", "partition=0", "offset=0"];
+    let headers = origin.map(|it| format!("-H __dlq.errors.{it}")).join(" ");
+    let forge = format!("produce dlq.t --format json {headers}");
+    client_with(&broker, &words(&forge), br#"{"value": null}"#);
+    reject(1, 3);
+    run(&broker, "topic rm t");
+    client_with(&broker, &words("produce t"), b"a\nb\nc\n");
+    let out = incomplete_resend(&broker);
+    for why in ["has not been delivered", "another topic of the same name"] {
+        assert!(out.contains(why), "{out}");
+    }
+    assert_eq!(run(&broker, "consume t --until-end"), "a\nb\nc\n");
+    assert_eq!(run(&broker, "consume payments --until-end"), "paid\n");
 }

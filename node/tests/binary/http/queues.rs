@@ -61,8 +61,11 @@ fn any_broker_takes_a_receipt_once() {
         webs[0].send(&format!("{RECEIVE}?timeout=0"), &[]).ok(),
         json!([])
     );
-    let described = client(&broker, &words("group describe g"));
-    assert!(described.contains("start=4 open=0 lag=0"), "{described}");
+    // The rejected job is done once its letter is written.
+    until(
+        || run(&broker, "group describe g"),
+        |it| it.contains("start=4 open=0 lag=0"),
+    );
 }
 
 #[test]
@@ -216,4 +219,41 @@ fn a_description_names_the_holders_and_the_delays_of_open_jobs() {
         assert!(described.contains(line), "{described}");
     }
     assert_eq!(column(&receive(&webs[0], 9), "offset"), json!([3]));
+}
+
+#[test]
+fn a_new_group_gets_the_waiting_jobs_and_no_aborted_one_unless_the_cluster_says_otherwise() {
+    let site = Site::new("http-queue-defaults");
+    let (broker, webs) = brokers(&site, 1, "");
+    let run = |line: &str| client(&broker, &words(line));
+    let jobs = |group: &str, timeout_ms: u32| {
+        let line =
+            format!("POST /queues/{group}/topics/t/receive?timeout={timeout_ms}&max_records=9");
+        column(&webs[0].send(&line, &[]).ok(), "offset")
+    };
+    run("topic create t");
+    let import = watched(open_import(&broker, "aborted\n"));
+    until(
+        || run("consume t --until-end --isolation read_uncommitted"),
+        |it| it == "aborted\n",
+    );
+    run("txn abort import");
+    drop(import);
+    client_with(&broker, &words("produce t"), b"waiting\n");
+    assert_eq!(jobs("new", 20_000), json!([2]));
+    run("cluster config set group.share.isolation.level=read_uncommitted");
+    assert_eq!(jobs("uncommitted", 20_000), json!([0, 2]));
+    run("cluster config set group.share.auto.offset.reset=latest");
+    until(
+        || format!("{} {}", jobs("late", 100), run("group describe late")),
+        |it| it.starts_with("[] ") && it.contains("start=3 "),
+    );
+    let refusal = client_refused(
+        &broker,
+        &words("cluster config set group.share.isolation.level=x"),
+    );
+    assert!(
+        refusal.contains("read_committed or read_uncommitted"),
+        "{refusal}"
+    );
 }

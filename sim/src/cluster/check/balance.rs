@@ -1,6 +1,6 @@
 //! Checks decommissioning and automatic rebalancing. The checks share no code with the core's planner.
 
-use seedlog_core::ids::NodeId;
+use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::balancing::AUTO_REBALANCE;
 use seedlog_core::metadata::Image;
 
@@ -11,6 +11,36 @@ use crate::cluster::report::words::InWords;
 fn replicas_on(image: &Image, node: NodeId) -> usize {
     let all = partitions_of(image);
     all.filter(|it| it.1.replicas.contains(&node)).count()
+}
+
+/// Whether the partition's topic names no replication factor.
+fn is_internal(image: &Image, id: PartitionId) -> bool {
+    image
+        .topic_of(id)
+        .is_some_and(|it| it.name().starts_with("__"))
+}
+
+/// Whether a partition of an internal topic has gone up to three replicas.
+pub fn has_grown(old: &Image, new: &Image, id: PartitionId) -> bool {
+    let factor = |image: &Image| image.partition(id).map(|it| it.final_replicas().len());
+    is_internal(new, id) && factor(old).is_some_and(|it| it < 3) && factor(new) == Some(3)
+}
+
+/// Checks that the internal topics have three replicas if they can. No client may have lowered a replication factor.
+pub fn check_grown(image: &Image) -> Verdict {
+    let members = image.members().values();
+    let brokers = members
+        .filter(|it| it.is_broker && !image.is_decommissioning(it.node))
+        .count();
+    for (id, state) in partitions_of(image).filter(|(id, _)| is_internal(image, *id)) {
+        require!(
+            image.level() < 10 || brokers < 3 || state.replicas.len() >= 3,
+            "not-grown",
+            "{id:?} has {} in a cluster of {brokers} brokers",
+            state.words()
+        );
+    }
+    Ok(())
 }
 
 /// Judges the controller's decisions between two images. With `keeps_factors`, no client changes a replication factor.
@@ -38,7 +68,7 @@ pub fn check(old: &Image, new: &Image, keeps_factors: bool) -> Verdict {
         }
         let factors = [before.unwrap_or(state), state].map(|it| it.final_replicas().len());
         require!(
-            !keeps_factors || factors[0] == factors[1],
+            !keeps_factors || factors[0] == factors[1] || has_grown(old, new, id),
             "factor-changed",
             "{id:?} goes from {} to {} replicas",
             factors[0],

@@ -14,7 +14,6 @@ pub mod commits;
 mod configs;
 pub mod contents;
 pub mod decisions;
-mod flush;
 pub mod group_requests;
 pub mod groups;
 pub mod mirrors;

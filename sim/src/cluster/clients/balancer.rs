@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::DEAD_LETTERS_TOPIC;
 use seedlog_core::image::balancing::*;
 
 use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
@@ -65,7 +66,7 @@ impl Script for Balancer {
         if cx.history.phase != Phase::Chaos {
             return None;
         }
-        // Internal topics keep the replication factor that they are created with.
+        // An internal topic that is created on fewer brokers may have too few copies for the faults.
         let has_internal_topics = self.internal_topics >= cx.plan.internal_topics();
         let (resource_name, configs) = if has_internal_topics && cx.draw.chance(1, 2) {
             self.of_node(cx)?
@@ -77,7 +78,10 @@ impl Script for Balancer {
     }
 
     fn on_metadata(&mut self, response: &MetadataResponse) {
-        self.internal_topics = response.topics.iter().filter(|it| it.is_internal).count();
+        let internal = response.topics.iter().filter(|it| it.is_internal);
+        self.internal_topics = internal
+            .filter(|it| it.name() != DEAD_LETTERS_TOPIC)
+            .count();
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {

@@ -196,6 +196,11 @@ pub trait Script: Boxed + Send {
         false
     }
 
+    /// Whether the client begins before all nodes have joined the cluster.
+    fn is_early(&self) -> bool {
+        false
+    }
+
     /// Returns a login request to send instead of the one from `next_request`, now that the connection is known.
     fn login_request(&mut self, _cx: &mut Context) -> Option<Request> {
         None

@@ -52,7 +52,11 @@ impl TopicPlan {
 
 impl Script for Creator {
     fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Outgoing> {
-        let topic = self.missing.last()?;
+        let mut topic = self.missing.last()?.clone();
+        if cx.plan.flush_messages > 0 {
+            let config = ("flush.messages".into(), cx.plan.flush_messages.to_string());
+            topic.configs.push(config);
+        }
         Some((cx.any_node(), topic.request()))
     }
 

@@ -7,6 +7,7 @@ mod committer;
 mod consumer;
 mod context;
 mod creator;
+mod early;
 pub mod errors;
 mod fetch_session;
 mod group_consumer;
@@ -156,6 +157,10 @@ impl Client {
 
     pub fn is_broker(&self) -> bool {
         self.script.is_broker()
+    }
+
+    pub fn is_early(&self) -> bool {
+        self.script.is_early()
     }
 
     pub fn takes_new_connection(&mut self) -> bool {

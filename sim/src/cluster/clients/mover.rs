@@ -14,7 +14,6 @@ use super::probes::alter_configs;
 use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
-use crate::cluster::scenario::workload::UNSYNCED;
 
 const TIMEOUT_MS: i32 = 1_500;
 /// The throttle rates in bytes per second. At either, a run's records are copied well within a phase.
@@ -150,8 +149,7 @@ impl Script for Mover {
 
     fn on_metadata(&mut self, response: &MetadataResponse) {
         self.partitions.clear();
-        // A second replica would end this topic's opt-out of syncing.
-        for topic in response.topics.iter().filter(|it| it.name() != UNSYNCED) {
+        for topic in &response.topics {
             for it in &topic.partitions {
                 let id = partition_id(topic.id, it.index);
                 self.partitions

@@ -8,6 +8,7 @@ use seedlog_core::api::{
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::DEAD_LETTERS_TOPIC;
 
 use super::context::{Context, Outgoing, Routes, Script, unexpected_response};
 use crate::cluster::history::{Phase, Promise};
@@ -70,7 +71,10 @@ impl Script for Operator {
 
     fn on_metadata(&mut self, response: &MetadataResponse) {
         self.brokers = response.brokers.iter().map(|it| it.node).collect();
-        self.internal_topics = response.topics.iter().filter(|it| it.is_internal).count();
+        let internal = response.topics.iter().filter(|it| it.is_internal);
+        self.internal_topics = internal
+            .filter(|it| it.name() != DEAD_LETTERS_TOPIC)
+            .count();
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {

@@ -9,9 +9,7 @@ use super::mixed::{
 use super::restorer::Restorable;
 use super::*;
 use crate::cluster::history::drills::{MEMBER_GROUPS, SLOTS};
-use crate::cluster::scenario::workload::{
-    IMPORTED, MIRRORS, QUEUE_GROUPS, TABLE, UNSYNCED, WINDOWED,
-};
+use crate::cluster::scenario::workload::{IMPORTED, MIRRORS, QUEUE_GROUPS, TABLE, WINDOWED};
 
 #[derive(Default)]
 struct Roster(Vec<Client>);
@@ -102,6 +100,12 @@ impl Roster {
             plan.balancer,
         );
         self.add_if(plan.upgrader, "upgrader", upgrader::Upgrader::default(), 4);
+        self.add_if(
+            plan.early_client,
+            "early client",
+            early::EarlyClient::default(),
+            0,
+        );
     }
 
     fn add_mixed(&mut self, plan: &Plan) {
@@ -145,12 +149,6 @@ impl Roster {
             1,
         );
         self.add_if(plan.tombstones, "table client", TableClient::new(TABLE), 0);
-        self.add_if(
-            plan.flush_messages,
-            "unsynced writer",
-            TableClient::new(UNSYNCED),
-            1,
-        );
     }
 
     fn add_groups(&mut self, plan: &Plan) {

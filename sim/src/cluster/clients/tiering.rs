@@ -13,8 +13,7 @@ use super::probes::alter_resource;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{
-    COPY_DISABLE, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, REMOTE_STORAGE, TRIMMED, UNSYNCED,
-    WIDE,
+    COPY_DISABLE, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, REMOTE_STORAGE, TRIMMED, WIDE,
 };
 
 #[derive(Clone, Default)]
@@ -57,7 +56,7 @@ impl Script for TieringOperator {
         let fits = |name| name != WIDE || cx.plan.wide_partitions * 24 <= cx.plan.journal_kib;
         let all = routes
             .values()
-            .filter(|it| is_chaos && it.id.index == 0 && it.name != UNSYNCED && fits(&it.name[..]));
+            .filter(|it| is_chaos && it.id.index == 0 && fits(&it.name[..]));
         let fresh = cx.any_of(all.clone().filter(|it| !self.tiered.contains(&it.id.topic)));
         let route = fresh.or_else(|| cx.any_of(all).filter(|_| cx.draw.chance(1, 8)))?;
         self.requested = (

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::image::DeadLetterConfig;
+use seedlog_core::image::DeadLetterConfigs;
 
 /// A record that a member has been delivered, and has not acknowledged.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +34,6 @@ pub struct Queues {
     /// The groups for which the fault `reset-queue` has ordered a reset that is not confirmed yet.
     pub ordered_resets: BTreeSet<&'static str>,
     /// What the writers of dead letters get from their brokers.
-    pub dead_letter_configs: BTreeMap<String, DeadLetterConfig>,
+    pub dead_letter_configs: DeadLetterConfigs,
     pub members: BTreeMap<(&'static str, u64), Member>,
 }

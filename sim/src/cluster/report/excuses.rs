@@ -47,7 +47,7 @@ excuses! {
     ResetUnnoticed = "reset-unnoticed", SaveIgnoresVersion,
         "A leader learns of an operator's change of a queue when its save is refused, and fails the requests that wait for that save.";
     LossyLog = "lossy-log", QueueIgnoresUncleanElection,
-        "A partition that has had an unclean election, or that opts out of syncing, is judged only by its clients and at the end.";
+        "A partition that has had an unclean election is judged only by its clients and at the end.";
 }
 
 impl Findings {

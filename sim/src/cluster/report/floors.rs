@@ -12,7 +12,6 @@ use crate::cluster::scenario::plan::{Cue, FEATURE_COUNTERS, Kind};
 const FLOORS: &[(&str, u64)] = &[
     ("abuse-refused", 50),
     ("acknowledged", 6_000),
-    ("acknowledged-unsynced", 50),
     ("acks-0", 100),
     ("bad-batch", 25),
     ("below-log-start", 20),
@@ -29,6 +28,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("derived-state-compared", 6_000),
     ("drill", 5),
     ("duplicate-sequence", 250),
+    ("journal-wiped", 50),
     ("elected-from-elr", 60),
     ("epoch-end", 30),
     ("goodput-back", 1),
@@ -170,6 +170,7 @@ const QUEUE_FLOORS: &[(&str, u64)] = &[
     ("queue-began-at-end", 40),
     ("queue-began-by-duration", 10),
     ("queue-dead-lettered", 100),
+    ("queue-default-letter", 30),
     ("queue-deleted", 10),
     ("queue-delivered", 15_000),
     ("queue-exhausted", 150),

@@ -11,7 +11,7 @@ pub struct Records {
     pub deleted: u64,
     /// The records that are missing or unreadable.
     pub lost: u64,
-    /// The lost records that a single broker cannot keep, because of a damaged segment or `flush.messages`.
+    /// The lost records that a single broker cannot keep, because of a damaged segment.
     pub excused: u64,
 }
 
@@ -39,10 +39,7 @@ impl std::fmt::Display for Records {
             "records: {acknowledged} acknowledged, {read_back} read back, {deleted} deleted, {lost} lost"
         )?;
         if excused > 0 {
-            write!(
-                out,
-                " ({excused} excused by damaged segments or flush.messages)"
-            )?;
+            write!(out, " ({excused} excused by damaged segments)")?;
         }
         match acknowledged.saturating_sub(read_back + deleted + lost) {
             0 => Ok(()),

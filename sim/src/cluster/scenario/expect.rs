@@ -5,7 +5,7 @@ use std::fmt;
 use crate::cluster::report::findings::Findings;
 
 /// The counts that an `expect` line can bound.
-pub const COUNTS: [&str; 42] = [
+pub const COUNTS: [&str; 45] = [
     "acknowledged",
     "read-back",
     "deleted",
@@ -46,7 +46,10 @@ pub const COUNTS: [&str; 42] = [
     "queue-reset",
     "lock-timed-out",
     "queue-dead-lettered",
+    "queue-default-letter",
     "queue-backed-off",
+    "journal-wiped",
+    "topic-grew",
     "recovered-from-stale-survivor",
 ];
 

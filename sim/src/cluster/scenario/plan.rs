@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use seedlog_core::image::DEAD_LETTERS_TOPIC;
+
 use super::expect::{Expectation, unmet};
 use super::workload::{
     DEAD_LETTERS, MIRRORED, TransactionsPlan, UNCLEAN, WIDE, Workload, source_of,
@@ -413,7 +415,7 @@ header! {
     timeouts = 0, 0..=1;
     /// If 1, an operator keeps lowering and raising the feature level.
     upgrader = 0, 0..=1;
-    /// If above 0, a client writes to a topic of one replica that has this `flush.messages`.
+    /// If above 0, the topics have this `flush.messages`, which must not weaken a sync.
     flush_messages = 0, 0..=100;
     /// The days that the brokers spend without power at the end. Producers expire after 1 day, and offsets after 7.
     expiry_days = 0, 0..=10;
@@ -421,6 +423,10 @@ header! {
     consumer_sessions = 0, 0..=1;
     /// If 1, classic leaders assign by their own Metadata responses, tenants keep old leaders, and clients try broken nodes.
     stale_metadata = 0, 0..=1;
+    /// If 1, a client asks for a coordinator at once, without waiting until all brokers have registered.
+    early_client = 0, 0..=1;
+    /// `journal.wipe.ms`.
+    wipe_ms = 120_000, 500..=120_000;
     /// If above 0, the standard topics include one with so many partitions. Clients use its first and its last two.
     wide_partitions = 0, 0..=1_100;
 }
@@ -511,7 +517,7 @@ impl Plan {
     }
 
     pub(crate) fn has_mixed_load(&self) -> bool {
-        self.mixed_clients + self.flush_messages > 0
+        self.mixed_clients > 0
     }
 
     pub(crate) fn has_members(&self) -> bool {
@@ -548,7 +554,7 @@ impl Plan {
     /// Whether this topic is used only by the client that created it, or by the group members.
     pub(crate) fn is_private(&self, topic: &str) -> bool {
         (self.workload.is_standard() && topic.starts_with("topic-"))
-            || topic == DEAD_LETTERS
+            || [DEAD_LETTERS, DEAD_LETTERS_TOPIC].contains(&topic)
             || (self.workload.mirror.is_some() && source_of(topic).is_some())
     }
 

@@ -17,9 +17,6 @@ pub const TABLE: &str = "topic-table";
 pub const WINDOWED: &str = "topic-windowed";
 /// The topic whose records all have timestamps from 1970.
 pub const IMPORTED: &str = "topic-imported";
-/// The topic that opts out of syncing, and its `flush.ms`.
-pub const UNSYNCED: &str = "topic-unsynced";
-pub const FLUSH_MS: u64 = 300;
 /// The topics of the mixed clients: one with retention, and one whose batches the broker may restamp and recompress.
 pub const EXPIRING: &str = "expiring";
 pub const STAMPED: &str = "stamped";
@@ -65,7 +62,7 @@ pub const SHORT_SESSION_MS: u64 = 1_000;
 /// The share groups. Only the second has `read_committed`.
 pub const QUEUE_GROUPS: [&str; 2] = ["workers", COMMITTED_QUEUE];
 pub const COMMITTED_QUEUE: &str = "committed-workers";
-/// The dead letter topic of both groups.
+/// The dead letter topic that both groups may name.
 pub const DEAD_LETTERS: &str = "dlq.jobs";
 /// The beginnings of the member ids of proxies, and of the writers of dead letters.
 pub const PROXY_PREFIX: &str = "proxy";
@@ -126,8 +123,10 @@ pub struct QueuesPlan {
     pub starts: u64,
     /// `share.retry.backoff.ms`. It grows to three times this.
     pub backoff_ms: u64,
-    /// If 1, the groups have a dead letter topic, and two writers run.
+    /// The groups' dead letters: 0 is none, 1 a named topic with copies, and 2 the default topic. Two writers write them.
     pub dead_letters: u64,
+    /// If 1, the operator sets neither `earliest` nor `read_committed`, because those are the defaults.
+    pub defaults: u64,
     /// If 1, the last of three or more workers is a proxy, as the HTTP API is.
     pub proxies: u64,
 }
@@ -144,10 +143,11 @@ impl QueuesPlan {
         starts: 0,
         backoff_ms: 0,
         dead_letters: 0,
+        defaults: 0,
         proxies: 0,
     };
 
-    pub fn settings(&mut self) -> [Setting<'_>; 11] {
+    pub fn settings(&mut self) -> [Setting<'_>; 12] {
         [
             ("workers", &mut self.workers, 1, 6),
             ("locks", &mut self.locks, 5, 10_000),
@@ -158,7 +158,8 @@ impl QueuesPlan {
             ("reconfigures", &mut self.reconfigures, 0, 1),
             ("starts", &mut self.starts, 0, 2),
             ("backoff_ms", &mut self.backoff_ms, 0, 2_000),
-            ("dead_letters", &mut self.dead_letters, 0, 1),
+            ("dead_letters", &mut self.dead_letters, 0, 2),
+            ("defaults", &mut self.defaults, 0, 1),
             ("proxies", &mut self.proxies, 0, 1),
         ]
     }

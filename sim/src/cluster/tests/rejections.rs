@@ -408,12 +408,7 @@ fn a_transaction_that_times_out_early_is_rejected() {
 }
 
 #[test]
-fn a_broker_that_syncs_or_expires_too_late_is_rejected() {
-    let is_stricter = |it: &mut World| Arc::make_mut(&mut it.plan).flush_messages = 1;
-    assert_eq!(
-        rule("brokers 1\nflush_messages 8", Phase::Chaos, is_stricter),
-        "late-flush"
-    );
+fn a_broker_that_expires_too_late_is_rejected() {
     let is_later = |it: &mut World| Arc::make_mut(&mut it.plan).expiry_days = 8;
     assert_eq!(
         rule("brokers 1\nexpiry_days 2", Phase::Expiring, is_later),

@@ -34,6 +34,7 @@ impl World {
         if self.plan.brokers - self.plan.observers < 3
             && !self.history.is_recovered
             && self.clients[index].call.number == 0
+            && !self.clients[index].is_early()
             && !self.nodes.iter().all(|it| it.has_served)
         {
             self.after(50_000, Event::Act(index));

@@ -1,7 +1,7 @@
 //! Copies changes of the committed metadata into the history, for the black-box checks.
 
 use seedlog_core::ids::NodeId;
-use seedlog_core::image::DeadLetterConfig;
+use seedlog_core::image::DeadLetterConfigs;
 
 use super::World;
 use crate::cluster::history::metadata::Partition;
@@ -10,7 +10,7 @@ impl World {
     pub fn note_metadata(&mut self) {
         if self.plan.workload.queues.is_some() {
             self.queues.configs.note(self.monitor.newest());
-            self.history.queues.dead_letter_configs = DeadLetterConfig::all(self.monitor.newest());
+            self.history.queues.dead_letter_configs = DeadLetterConfigs::of(self.monitor.newest());
         }
         let image = self.monitor.newest();
         let now_us = self.now_us;

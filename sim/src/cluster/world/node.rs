@@ -85,8 +85,6 @@ pub struct Node {
     pub first_journal: Option<Bytes>,
     /// The first offset of each log in the journal, recorded before the plan's `expiry_days` pass.
     pub journal_starts: BTreeMap<PartitionId, i64>,
-    /// The time at which each unsynced log end was acknowledged, in the topic that opts out of syncing.
-    pub unsynced: BTreeMap<i64, u64>,
     /// Whether the node is handing over its leaderships before a stop. It still accepts clients then.
     pub is_handing_over: bool,
     /// The node's own time when it sent the last heartbeat that got a response, or when it last was the controller.
@@ -200,6 +198,7 @@ impl Node {
                 rows_per_page: 12,
                 tail_bytes: plan.tail_kib << 10,
                 through_bytes: plan.through_bytes,
+                wipe_ms: plan.wipe_ms,
                 key_bytes: 2 << 10,
                 producer_id_block: 3,
                 producer_epoch_max: plan.epoch_max() as i16,

@@ -500,6 +500,9 @@ impl World {
             self.check_converged(id, &state.replicas)?;
         }
         let newest = self.monitor.newest();
+        if self.plan.mover == 0 {
+            balance::check_grown(newest)?;
+        }
         for shard in self.nodes.iter().flat_map(|it| &it.shards) {
             let node = shard.config().node;
             let offset = shard.image().map(|it| it.offset());

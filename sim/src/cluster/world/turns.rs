@@ -14,6 +14,7 @@ use super::node::{LEASE_MS, METADATA_JOURNAL, ShardAddress};
 use super::{Event, World};
 use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::check::decisions::{check_eligible, check_levels, check_undisturbed};
+use crate::cluster::check::monitor::partitions_of;
 use crate::cluster::check::{balance, transactions};
 use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::report::words::InWords;
@@ -87,7 +88,6 @@ impl World {
         self.observe_turn(place);
         let verdict = verdict
             .and(self.leases_are_earned(place, out))
-            .and(self.check_flushes(place))
             .and(self.show_turn(place, out));
         self.inside(verdict)?;
         self.check_responses(place, out)
@@ -186,6 +186,8 @@ impl World {
         let judge = |old: &Image, new: &Image| check_eligible(old, new, replaced);
         // Min ISR may have been lower between the two images.
         judge(old, new).or_else(|_| log.judge_each_decision(old, new, judge).map(drop))?;
+        let grown = partitions_of(new).any(|(id, _)| balance::has_grown(old, new, id));
+        self.findings.count_if("topic-grew", grown);
         balance::check(old, new, self.plan.balancer > 0 && self.plan.mover == 0)
     }
 
@@ -373,7 +375,6 @@ impl World {
             Note::Resharding => node.is_resharding = true,
             Note::Restored if node.is_restored => self.findings.count("restored"),
             Note::Stalled(Some(_)) => self.findings.count("stalled"),
-            Note::LossyRestart if self.plan.flush_messages > 0 => {}
             Note::Rebalance { group, epoch, .. } => {
                 self.groups.rebalances.insert(group.clone(), *epoch);
             }

@@ -110,7 +110,7 @@ pub fn noted(note: &Note) -> String {
             )
         }
         Note::Quarantined { dir } => format!("does not know the partition in {dir}"),
-        Note::LossyRestart => "may have lost records of a topic that opted out of syncing".into(),
+        Note::LossyRestart => "may have lost records that an older build did not sync".into(),
         other => short(other),
     }
 }

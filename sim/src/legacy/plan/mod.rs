@@ -124,12 +124,6 @@ impl Plan {
     pub fn resumes_us(&self) -> u64 {
         self.idle_hours * HOUR_US
     }
-
-    /// The topic that opts out of syncing, if one does.
-    pub fn opted_out_topic(&self) -> Option<usize> {
-        let opted_out = |topic: &Topic| topic.config("flush.messages").is_some();
-        self.topics.iter().position(opted_out)
-    }
 }
 
 kinds! {
@@ -152,8 +146,7 @@ kinds! {
     Sessions = "sessions";
     /// Batches are written through to their segments, from a size on that many have.
     WriteThrough = "write-through";
-    /// Where a topic opts out of syncing, a power loss waits up to 300 ms for records that are acknowledged and not durable. Any
-    /// block syncs them along, so few power losses meet some by chance.
+    /// No effect. Stored plans name it.
     AimedCuts = "aimed-cuts";
     }
 }

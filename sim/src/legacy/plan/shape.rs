@@ -128,10 +128,7 @@ fn faults_of(seed: u64, kind: FaultKind) -> Vec<Fault> {
 }
 
 /// Topic number `number`: the first has retention, by size or by time; the records of the second are
-/// stamped by their producers or by the broker. The third, where there is one and a
-/// client that is not idempotent produces, opts out of syncing (a lost batch would end the session of one
-/// that is): so far that a cut takes much, or so little that `flush.messages` is reached before another
-/// block syncs.
+/// stamped by their producers or by the broker. The third may have `flush.*` configs, which must not weaken a sync.
 fn topic_of(seed: u64, number: u64, clients: usize) -> Topic {
     let mut choice = Choices::new(seed, "topic", number);
     let partitions = choice.between(3, 5) as u32;
@@ -170,7 +167,6 @@ mod tests {
             where_so(|plan| plan.tasks),
             where_so(|plan| plan.ending.is_some()),
             where_so(|plan| plan.topics[0].kept_ms().is_some()),
-            where_so(|plan| plan.opted_out_topic().is_some()),
             where_so(|plan| plan.shards == 3),
             where_so(|plan| plan.idle_hours > 0),
             where_so(|plan| plan.clock.skew_ms > 0),
@@ -181,7 +177,7 @@ mod tests {
         ];
         for (at, one) in dimensions.iter().enumerate() {
             for (to, other) in dimensions.iter().enumerate().skip(at + 1) {
-                // Without faults nothing is damaged, and an opted-out topic wants clients.
+                // Without faults nothing is damaged.
                 if (at, to) == (0, 2) {
                     continue;
                 }

@@ -191,11 +191,10 @@ impl Read {
             ending: self.ending,
             expect: self.expect,
         };
-        match (plan.topics.len(), plan.opted_out_topic()) {
-            (0, _) => Err(last.error("topic is missing")),
-            (1, Some(_)) => Err(last.error("a topic that syncs is missing")),
-            _ => Ok(plan),
+        if plan.topics.is_empty() {
+            return Err(last.error("topic is missing"));
         }
+        Ok(plan)
     }
 }
 
@@ -389,11 +388,6 @@ mod tests {
                 good.replace("topic partitions=3\n", ""),
                 (5, 13),
                 "topic is missing",
-            ),
-            (
-                good.replace("partitions=3", "partitions=3 flush.messages=2"),
-                (6, 13),
-                "a topic that syncs is missing",
             ),
         ];
         for (text, place, what) in cases {

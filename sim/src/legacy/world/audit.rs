@@ -1,8 +1,6 @@
 //! The end of a run: a healed world, one last reader of everything; and the power-cut oracle, which
 //! forks the disk, never the world.
 
-use std::collections::BTreeMap;
-
 use seedlog_core::api::PartitionFetched;
 use seedlog_core::error_code::ErrorCode;
 
@@ -172,9 +170,6 @@ impl View<'_> {
         });
         self.report.marks.insert("topic-made-again", again);
         self.report.marks.insert("admin-read", back);
-        self.report
-            .marks
-            .insert("unsynced-lost", self.node.monitor.losses);
         let marks = std::mem::take(&mut self.history.marks);
         self.report.marks.extend(marks);
         if self.settings.watch == Watch::All && self.history.violations.is_empty() {
@@ -216,10 +211,9 @@ impl View<'_> {
         let Some(mut fork) = self.start_after_cut("oracle", self.history.acks) else {
             return;
         };
-        let opted_out = self.node.monitor.opted_out(None);
         let parts = &self.history.partitions;
         for reading in fork.read_all(parts, &mut self.history.read_before) {
-            if let Some(text) = self.judge_reading(&reading, &opted_out) {
+            if let Some(text) = self.judge_reading(&reading) {
                 return self.history.violate("power-cut", text);
             }
             if let Some(text) = fork.tables_differ(&reading) {
@@ -228,17 +222,11 @@ impl View<'_> {
         }
     }
 
-    /// What is wrong with a partition as it was read after a power cut; those that opted out of syncing
-    /// are owed up to where they are durable.
-    fn judge_reading(
-        &mut self,
-        reading: &Reading,
-        opted_out: &BTreeMap<Part, i64>,
-    ) -> Option<String> {
+    /// What is wrong with a partition as it was read after a power cut.
+    fn judge_reading(&mut self, reading: &Reading) -> Option<String> {
         let Reading {
             part, start, end, ..
         } = *reading;
-        let durable = opted_out.get(&part).copied().unwrap_or(i64::MAX);
         let damaged = |at: &i64| self.node.troubles.is_damaged(part, *at);
         let known = self.history.part(part);
         let value = |offset: &i64| reading.value_at(*offset);
@@ -246,7 +234,7 @@ impl View<'_> {
             Some(value) => *known != Some(value),
             None => !damaged(offset),
         };
-        let mut owed = known.owed_from(start).take_while(|(at, _)| *at < durable);
+        let mut owed = known.owed_from(start);
         if let Some((offset, _)) = owed.find(wrong) {
             let told = value(&offset).map_or("gone".to_string(), |value| value.to_string());
             return Some(format!(

@@ -25,7 +25,7 @@ impl View<'_> {
         let configs =
             (0..=running).map(|shard| config(self.node, running, shard, self.settings.knobs));
         let configs = configs.collect();
-        self.node.monitor.begins(self.now_us);
+        self.node.monitor.begins();
         kernel::start(self, self.plan.seed, configs);
     }
 
@@ -47,9 +47,6 @@ impl View<'_> {
         self.take_disk_events(u64::MAX);
         for client in 0..self.clients.len() {
             self.lose_connection(client);
-        }
-        for shard in std::mem::take(&mut self.node.sync_lost) {
-            self.lose_unsynced(Some(shard));
         }
         let after = self.draws.of("restart", 0).between(10_000, 200_000);
         self.at(self.now_us + after, Event::Restart);

@@ -125,10 +125,9 @@ impl View<'_> {
             Note::ProducersForgotten => self.mark("producers-forgotten"),
             Note::DiskFull => self.mark("disk-full-seen"),
             Note::DiskFullOver => self.mark("disk-full-over"),
-            Note::LossyRestart => {
-                self.mark("lossy-restart");
-                self.node.loss_told = true;
-            }
+            Note::LossyRestart => self
+                .history
+                .violate("lossy-restart", "a start reports lost records".into()),
         }
     }
 

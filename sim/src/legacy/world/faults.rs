@@ -2,7 +2,6 @@
 
 use seedlog_core::batch::parse_header;
 use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
-use seedlog_core::ids::ShardId;
 use seedlog_core::log::journal::{FIRST_PAGE, PAGE};
 
 use super::event::Event;
@@ -18,9 +17,6 @@ use crate::legacy::plan::{Choices, Fault, FaultKind, Feature};
 
 /// A broker's first look at what retention takes comes no earlier.
 const RETENTION_US: u64 = 5_000_000;
-/// How long a power loss waits with [`Feature::AimedCuts`], and how often it looks.
-const AIMED_MAX_US: u64 = 300_000;
-const AIMED_EVERY_US: u64 = 2_000;
 
 impl View<'_> {
     /// Partitions begin to move. They are interrupted as often as the fault says.
@@ -62,44 +58,9 @@ impl View<'_> {
         }
     }
 
-    /// Power is cut, or a sync of one shard's journal failed: of topics that opted out of syncing, nobody
-    /// is owed what was not durable there. A start must say so before the loss shows.
-    pub(super) fn lose_unsynced(&mut self, of: Option<ShardId>) {
-        for (part, durable) in self.node.monitor.opted_out(of) {
-            if self.history.part(part).max_acked >= durable {
-                self.mark("unsynced-at-stake");
-            }
-            self.history.rewind(part, durable);
-            for client in self.clients.iter_mut() {
-                client.rewind(part, durable);
-            }
-        }
-        self.node.loss_told &= self.node.monitor.is_open();
-        self.node.monitor.rewind(of);
-    }
-
     /// The draws of one blow to the disk: whatever else is in the plan, it does the same.
     pub(super) fn draws_of(&self, site: &str, value: u64) -> Draws {
         Draws::new(keyed(self.plan.seed, site, value, 0).below(u64::MAX))
-    }
-
-    /// The disk carries it out. What a failed sync of a journal did not cover counts as written from
-    /// then on, and is not.
-    fn run_request(&mut self, request: &DiskRequest) -> DiskResult {
-        let before = self.node.disk.fired.len();
-        let result = self.node.disk.run(request);
-        let failed = self.node.disk.fired[before..].contains(&"sync-error");
-        let file = match request {
-            DiskRequest::SyncMany { files, .. } => files.first().map_or("", |file| file),
-            request => path_of(request),
-        };
-        if let Some(shard) = journal_of(file).filter(|_| failed) {
-            // Until the broker hears of it, it goes on acknowledging what is written, and that is lost
-            // with the rest when it stops.
-            self.node.sync_lost.insert(shard);
-            self.lose_unsynced(Some(shard));
-        }
-        result
     }
 
     /// The disk answers nothing for so long. What it was given comes after that, in its order.
@@ -111,23 +72,9 @@ impl View<'_> {
         }
     }
 
-    /// It is a power loss that waits for its moment.
-    fn is_put_off(&mut self, fault: &Fault) -> bool {
-        let is_aimed = fault.kind == FaultKind::PowerLoss
-            && self.plan.features.contains(&Feature::AimedCuts)
-            && self.plan.opted_out_topic().is_some();
-        is_aimed
-            && self.now_us < fault.at_us + AIMED_MAX_US
-            && (self.node.monitor.opted_out(None).into_iter())
-                .all(|(part, durable)| self.history.part(part).max_acked < durable)
-    }
-
     pub(super) fn fault(&mut self, fault: Fault) {
         if self.progress.audit.is_some() || self.progress.ending.has_begun() {
             return;
-        }
-        if self.is_put_off(&fault) {
-            return self.at(self.now_us + AIMED_EVERY_US, Event::Fault(fault));
         }
         self.trace_fault(&fault);
         if fault.at_us >= RETENTION_US {
@@ -144,7 +91,6 @@ impl View<'_> {
                 self.count_cut();
                 let mut draws = self.draws_of("power-loss", fault.value);
                 self.kill_broker(&mut draws);
-                self.lose_unsynced(None);
                 self.node.disk.power_loss(&mut draws);
                 kernel::count_fired(self);
             }
@@ -265,7 +211,7 @@ impl View<'_> {
 
     /// An operation ends. One that a fault made fail is remembered: its shard may halt for it.
     pub(super) fn disk_op(&mut self, shard: usize, request: &DiskRequest) -> DiskResult {
-        let result = self.run_request(request);
+        let result = self.node.disk.run(request);
         if result.is_ok() {
             self.count_ring(shard, request);
         }
@@ -318,12 +264,6 @@ fn batches_of(path: &str, decayed: &Decayed) -> Option<(Part, Vec<(i64, i64)>)> 
         at = end;
     }
     Some((part, reached))
-}
-
-/// The shard whose journal this file is.
-fn journal_of(file: &str) -> Option<ShardId> {
-    let name = file.strip_prefix("journal/shard-")?;
-    name.strip_suffix(".ring")?.parse().ok().map(ShardId)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use seedlog_core::ids::{ConnId, PartitionId, ShardId};
 use seedlog_core::time::Now;
 
 use super::event::Event;
-use super::overdue::overdue;
 use super::view::View;
 use crate::choices::Choices;
 use crate::kernel::{self, Host, Machine, Parts};
@@ -113,24 +112,11 @@ impl Host for View<'_> {
             ShardId(shard as u16),
             &node.machine.shards[shard],
         );
-        let losses = self.node.monitor.losses;
-        let has_lost = losses > std::mem::replace(&mut self.node.losses_seen, losses);
         if !self.looks_inside() {
             return;
         }
-        let known = (&self.node.monitor, &self.node.troubles);
-        let late = overdue(
-            self.now_us,
-            ShardId(shard as u16),
-            known,
-            self.node.slow_end,
-        );
-        for (rule, text) in went_back.into_iter().chain(late) {
+        if let Some((rule, text)) = went_back {
             self.history.violate(rule, text);
-        }
-        if has_lost && !self.node.loss_told {
-            let text = "acknowledged records are gone, and no start has said so";
-            self.history.violate("lossy-restart", text.into());
         }
     }
 

@@ -1,5 +1,4 @@
-//! White-box rules over time: what a replica's marks may do (the rule `P2`), and what a power cut
-//! may take of a topic that opted out of syncing.
+//! White-box rules over time: what a replica's marks may do (the rule `P2`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -21,17 +20,8 @@ const REMEMBERED_US: u64 = 3_000_000;
 struct Marks {
     start: i64,
     watermark: i64,
-    durable: i64,
-    /// The watermark before power was cut, until the partition is seen again.
-    before: i64,
     /// What clients know it as.
     part: Option<Part>,
-    /// It opted out of syncing.
-    opted_out: bool,
-    /// `flush.ms`, microseconds.
-    flush_us: u64,
-    /// Since when something that is visible has not been durable.
-    unsynced: Option<u64>,
     /// It was removed.
     gone: bool,
     /// Where it was seen.
@@ -68,16 +58,11 @@ fn passed(moves: &Moves, offset: i64, from_us: u64) -> Option<u64> {
 }
 
 impl Marks {
-    fn new(part: Option<Part>, shard: ShardId, opted_out: bool, flush_us: u64) -> Marks {
+    fn new(part: Option<Part>, shard: ShardId) -> Marks {
         Marks {
             start: 0,
             watermark: 0,
-            durable: 0,
-            before: 0,
             part,
-            opted_out,
-            flush_us,
-            unsynced: None,
             gone: false,
             shard,
             moves: Moves::new(),
@@ -93,45 +78,24 @@ impl Marks {
     fn visible(&self, offset: i64, from_us: u64) -> Option<u64> {
         passed(&self.moves, offset, from_us)
     }
-
-    /// What is visible and not durable is looked at again.
-    fn note_durable(&mut self, now_us: u64, durable: i64, alive_us: u64) {
-        let moved = std::mem::replace(&mut self.durable, durable) != durable;
-        if durable >= self.watermark {
-            self.unsynced = None;
-        } else if moved || self.unsynced.is_none() {
-            let since = self.visible(durable, 0).unwrap_or(now_us);
-            self.unsynced = Some(since.max(alive_us));
-        }
-    }
-
-    fn is_of(&self, shard: Option<ShardId>) -> bool {
-        shard.is_none_or(|shard| self.shard == shard)
-    }
 }
 
 /// Ghost state: the marks last seen of every partition, across lives of the broker.
 #[derive(Clone, Debug, Default)]
 pub struct Monitor {
     marks: BTreeMap<PartitionId, Marks>,
-    /// What each shard's partitions were when it was last looked at: start, watermark, durable end.
-    looked: BTreeMap<ShardId, Vec<(PartitionId, [i64; 3])>>,
-    /// Partitions that opted out of syncing and have something that is visible and not durable.
-    behind: BTreeSet<PartitionId>,
+    /// What each shard's partitions were when it was last looked at: start and watermark.
+    looked: BTreeMap<ShardId, Vec<(PartitionId, [i64; 2])>>,
     /// Partitions of each shard in this life, by number.
     hosted: BTreeMap<ShardId, usize>,
-    /// When this life began.
-    alive_us: u64,
     /// When the last partition of each name was removed.
     removed: BTreeMap<Part, u64>,
-    /// Times a partition that opted out of syncing did lose something.
-    pub losses: u64,
     /// What the configs of the plan's topics are, read from the plan and not from the broker.
     configs: Vec<TopicConfig>,
 }
 
 /// The configs that a topic of the plan must have. What the judge goes by is set here, field by field, with the
-/// defaults of Kafka's `LogConfig`, and of this broker for syncing: it may not understand what it is told, nor know
+/// defaults of Kafka's `LogConfig`: the broker may not understand what it is told, nor know
 /// what nobody tells it.
 fn config_of(topic: &Topic) -> TopicConfig {
     const WEEK_MS: i64 = 7 * 24 * 3_600_000;
@@ -157,8 +121,6 @@ fn config_of(topic: &Topic) -> TopicConfig {
         log_append_time: topic.is_stamped(),
         before_max_ms: i64::MAX,
         after_max_ms: 3_600_000,
-        flush_messages: 1,
-        flush_ms: i64::MAX,
     };
     let numbers = [
         ("max.message.bytes", &mut config.max_message_bytes),
@@ -166,8 +128,6 @@ fn config_of(topic: &Topic) -> TopicConfig {
         ("retention.bytes", &mut config.retention_bytes),
         ("segment.ms", &mut config.segment_ms),
         ("internal.segment.bytes", &mut config.segment_bytes),
-        ("flush.messages", &mut config.flush_messages),
-        ("flush.ms", &mut config.flush_ms),
     ];
     for (name, field) in numbers {
         *field = topic.config(name).unwrap_or(*field);
@@ -203,16 +163,7 @@ impl Monitor {
         if !shard.is_ready() {
             return None;
         }
-        let ends = |it: &Replica| {
-            (
-                it.log().id(),
-                [
-                    it.log().start(),
-                    it.high_watermark(),
-                    it.log().durable_end(),
-                ],
-            )
-        };
+        let ends = |it: &Replica| (it.log().id(), [it.log().start(), it.high_watermark()]);
         let same = |before: &Vec<_>| shard.replicas().map(ends).eq(before.iter().copied());
         if self.looked.get(&at).is_some_and(same) {
             return None;
@@ -239,12 +190,10 @@ impl Monitor {
             if new && let Some(text) = self.misconfigured(replica) {
                 return Some(("config", text));
             }
-            let marks = self.marks.entry(replica.log().id()).or_insert_with(|| {
-                let flush_us = u64::try_from(replica.log().config().flush_ms);
-                let flush_us = flush_us.map_or(u64::MAX, |ms| ms.saturating_mul(1000));
-                let opted_out = replica.log().config().opts_out_of_syncing();
-                Marks::new(part_of(replica.log().dir()), at, opted_out, flush_us)
-            });
+            let marks = self
+                .marks
+                .entry(replica.log().id())
+                .or_insert_with(|| Marks::new(part_of(replica.log().dir()), at));
             note_move(
                 &mut marks.stable_moves,
                 now_us,
@@ -258,25 +207,19 @@ impl Monitor {
         None
     }
 
-    /// Something of a known partition moved: start, watermark or durable end. What is wrong with that?
+    /// Something of a known partition moved: start or watermark. What is wrong with that?
     fn moved(
         &mut self,
         now_us: u64,
         at: ShardId,
         id: PartitionId,
-        [start, watermark, durable]: [i64; 3],
+        [start, watermark]: [i64; 2],
     ) -> Option<String> {
         let marks = self.marks.get_mut(&id)?;
         marks.note_watermark(now_us, watermark);
-        self.losses += u64::from(watermark < std::mem::take(&mut marks.before));
         marks.shard = at;
         let (old_start, old_mark) = (marks.start, marks.watermark);
         (marks.start, marks.watermark) = (start, watermark);
-        marks.note_durable(now_us, durable, self.alive_us);
-        match marks.opted_out && marks.unsynced.is_some() {
-            true => self.behind.insert(id),
-            false => self.behind.remove(&id),
-        };
         let wrong = start < old_start || watermark < old_mark || start > watermark;
         wrong.then(|| {
             format!("{id:?}: start {old_start} -> {start}, watermark {old_mark} -> {watermark}")
@@ -299,14 +242,9 @@ impl Monitor {
         self.looked.clear();
     }
 
-    /// A broker starts: before that it could not sync anything.
-    pub fn begins(&mut self, now_us: u64) {
-        self.alive_us = now_us;
+    /// A broker starts, so its partitions are seen anew.
+    pub fn begins(&mut self) {
         self.looked.clear();
-        self.behind.clear();
-        for marks in self.marks.values_mut() {
-            marks.unsynced = None;
-        }
     }
 
     /// When the last partition of this name was removed.
@@ -337,57 +275,15 @@ impl Monitor {
             _ => passed(&self.marks.get(&id)?.stable_moves, offset, visible),
         }
     }
-
-    /// Partitions of this shard where something acknowledged has not been synced: since when, and for how
-    /// long that may be (microseconds).
-    pub fn unsynced(&self, at: ShardId) -> impl Iterator<Item = (PartitionId, u64, u64)> + '_ {
-        let behind = self.behind.iter();
-        let marks = behind.filter_map(|id| Some((*id, self.marks.get(id)?)));
-        let here = marks.filter(move |(_, marks)| !marks.gone && marks.shard == at);
-        here.filter_map(|(id, marks)| Some((id, marks.unsynced?, marks.flush_us)))
-    }
-
-    /// Partitions of this shard, or of all, that opted out of syncing, and up to where each is durable.
-    pub fn opted_out(&self, of: Option<ShardId>) -> BTreeMap<Part, i64> {
-        let marks = self.marks.values().filter(|marks| marks.is_of(of));
-        marks
-            .filter_map(|marks| Some((marks.part.filter(|_| marks.opted_out)?, marks.durable)))
-            .collect()
-    }
-
-    /// A partition that may have lost something was not seen since.
-    pub fn is_open(&self) -> bool {
-        self.marks.values().any(|marks| marks.before > 0)
-    }
-
-    /// What was not durable may be gone, on this shard or on all.
-    pub fn rewind(&mut self, of: Option<ShardId>) {
-        self.looked.clear();
-        let marks = self.marks.values_mut();
-        for marks in marks.filter(|marks| marks.opted_out && marks.is_of(of)) {
-            marks.before = marks.before.max(marks.watermark);
-            marks.watermark = marks.watermark.min(marks.durable);
-            // Nor is it there for a Fetch that comes before the partition is seen again.
-            for (_, watermark) in &mut marks.moves {
-                *watermark = (*watermark).min(marks.durable);
-            }
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_core::ids::Uuid;
-
-    const ID: PartitionId = PartitionId {
-        topic: Uuid([1; 16]),
-        index: 0,
-    };
 
     #[test]
     fn a_record_is_visible_from_when_the_watermark_passed_it() {
-        let mut marks = Marks::new(None, ShardId(0), false, u64::MAX);
+        let mut marks = Marks::new(None, ShardId(0));
         for (at, watermark) in [(10, 0), (20, 3), (25, 3), (30, 1), (40, 9)] {
             marks.note_watermark(at, watermark);
         }
@@ -403,35 +299,5 @@ mod tests {
         }
         marks.note_watermark(40 + REMEMBERED_US + 1, 10);
         assert_eq!(marks.moves.front(), Some(&(40, 9)));
-        // What was never synced is gone with the power; a Fetch after that waits for what comes again.
-        (marks.opted_out, marks.durable, marks.watermark) = (true, 7, 10);
-        let mut monitor = Monitor::default();
-        monitor.marks.insert(ID, marks);
-        assert_eq!(monitor.visible(ID, 7, 9_000_000), Some(9_000_000));
-        monitor.rewind(None);
-        assert_eq!(monitor.visible(ID, 7, 9_000_000), None);
-        assert_eq!(monitor.visible(ID, 6, 9_000_000), Some(9_000_000));
-    }
-
-    #[test]
-    fn what_is_acknowledged_and_not_synced_is_known_since_when() {
-        let mut monitor = Monitor::default();
-        let marks = Marks::new(None, ShardId(0), true, 100);
-        monitor.marks.insert(ID, marks);
-        let mut step = |now, watermark, durable| {
-            let moved = monitor.moved(now, ShardId(0), ID, [0, watermark, durable]);
-            assert_eq!(moved, None);
-            let unsynced: Vec<_> = monitor.unsynced(ShardId(0)).collect();
-            unsynced
-        };
-        assert_eq!(step(1_000, 5, 0), [(ID, 1_000, 100)]);
-        assert_eq!(step(1_111, 9, 0), [(ID, 1_000, 100)], "the first counts");
-        assert_eq!(step(1_200, 9, 5), [(ID, 1_111, 100)], "the rest came later");
-        assert_eq!(step(9_000, 9, 9), []);
-        step(9_500, 10, 9);
-        assert_eq!(monitor.unsynced(ShardId(0)).count(), 1);
-        assert_eq!(monitor.unsynced(ShardId(1)).count(), 0);
-        monitor.begins(9_600);
-        assert_eq!(monitor.unsynced(ShardId(0)).count(), 0, "it is seen anew");
     }
 }

@@ -6,7 +6,7 @@
 //! - `node.rs`, `cluster.rs`, `event.rs`: what there is; `view.rs`: what one event can reach
 //! - `host.rs`, `dispatch.rs`, `broker.rs`, `clock.rs`: a node at work; `clients.rs`, `scripts.rs`, `links.rs`: its clients
 //! - `faults.rs`, `strays.rs`, `endings.rs`: what goes wrong; `troubles.rs`: what that excuses
-//! - `overdue.rs`, `stopping.rs`: checks while it runs
+//! - `stopping.rs`: checks while it runs
 //! - `fork.rs`, `audit.rs`, `derived.rs`, `restore.rs`, `rest.rs`, `idle.rs`: checks on copies of the disk, and at the end
 
 mod audit;
@@ -27,7 +27,6 @@ mod idle;
 mod links;
 mod marks;
 mod node;
-mod overdue;
 mod paths;
 mod rest;
 mod restore;

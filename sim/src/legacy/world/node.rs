@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
-use seedlog_core::ids::{NodeId, ShardId};
+use seedlog_core::ids::NodeId;
 
 use super::marks::Monitor;
 use super::unlisted::Strays;
@@ -61,12 +61,6 @@ pub struct Node {
     /// Files of which a read brought, or could bring, something else than was written, or nothing.
     pub misread: BTreeSet<String>,
     pub strays: Strays,
-    /// The losses that the monitor had counted after the last turn.
-    pub losses_seen: u64,
-    /// A start has said that records may be gone, of a topic that opted out of syncing.
-    pub loss_told: bool,
-    /// A sync of these shards' journals failed, and the broker may not have heard of it yet.
-    pub sync_lost: BTreeSet<ShardId>,
     /// Moves that are yet to be cut: (how many, the fault's value).
     pub cuts: (u64, u64),
 }

@@ -17,7 +17,7 @@ use crate::cluster::report::facts::{Contradicted, Fact};
 use crate::cluster::report::findings::{Findings, Verdict, require};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
-use crate::cluster::scenario::workload::{UNCLEAN, UNSYNCED};
+use crate::cluster::scenario::workload::UNCLEAN;
 use crate::cluster::world::node::{ShardAddress, replicas_of};
 
 static NO_IMAGE: Image = Image::NONE;
@@ -44,7 +44,7 @@ pub struct Monitor {
     /// with the topic's number of partitions then.
     pub created_us: BTreeMap<(usize, String), (u64, u32)>,
     pub deleted_us: BTreeMap<(usize, String), (u64, u32)>,
-    /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not tracked.
+    /// The partitions that may lose records to an unclean election. Their logs are not tracked.
     pub lossy: BTreeSet<PartitionId>,
     /// The leader epochs that a replica of the topic with unclean elections has had, each with its first offset. A replica
     /// may be deleted at such an election, so the earlier epochs count too.
@@ -407,9 +407,6 @@ impl Monitor {
             let lossy = partitions_of(image)
                 .filter(|(id, state)| state.loss.is_some() && Some(id.topic) == unclean);
             self.lossy.extend(lossy.map(|(id, _)| id));
-            if let Some((topic, _)) = image.named(UNSYNCED) {
-                self.lossy.insert(PartitionId { topic, index: 0 });
-            }
             for (node, broker) in image.brokers() {
                 let process = image.members().get(node).map(|it| &it.incarnation);
                 if broker.directory == self.directories[node.0 as usize]

@@ -1,6 +1,7 @@
 //! Reads the committed dead letters, and compares each with the record that it stands for.
 
 use seedlog_core::ids::PartitionId;
+use seedlog_core::image::DEAD_LETTERS_TOPIC;
 use seedlog_net::records::Record;
 
 use super::periods::{Origin, QueueId};
@@ -27,16 +28,27 @@ fn origin_of(letter: &Record) -> Option<Origin> {
 impl World {
     /// Reads the letters that this partition has committed since the last call, if it has letters.
     pub fn read_letters(&mut self, id: PartitionId) -> Verdict {
-        if self.monitor.name_of(id) != DEAD_LETTERS {
-            return Ok(());
-        }
+        let has_copies = match self.monitor.name_of(id) {
+            DEAD_LETTERS => true,
+            DEAD_LETTERS_TOPIC => false,
+            _ => return Ok(()),
+        };
         let commits = &self.monitor.commits[&id];
         let from = self.queues.ends.insert(id, commits.end).unwrap_or(0);
         for (header, body) in commits.overlapping(from..commits.end) {
             for letter in records_in(header, body)? {
                 let origin = origin_of(&letter)
                     .ok_or(("garbled", "a dead letter names no record".into()))?;
-                self.check_copy(&origin, &letter)?;
+                if has_copies {
+                    self.check_copy(&origin, &letter)?;
+                } else {
+                    self.findings.count("queue-default-letter");
+                    require!(
+                        letter.key.is_none() && letter.value.is_none(),
+                        "queue-content",
+                        "the letter for {origin:?} shows its record to the readers of {DEAD_LETTERS_TOPIC}"
+                    );
+                }
                 self.queues.letters_us.insert(origin, self.now_us);
             }
         }

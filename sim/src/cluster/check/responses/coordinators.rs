@@ -24,30 +24,10 @@ fn fits_since<T: Default>(
 }
 
 impl World {
+    /// Judges a response about the request's group, or else about its transactional id.
     pub(super) fn check_coordinator(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
-        let Response::DescribeShareGroupOffsets(all) = response else {
-            return self.check_state(arrival, groups::group_of(&arrival.request), response);
-        };
-        // The writer of dead letters asks for several groups at once.
-        all.groups.iter().try_for_each(|group| {
-            let mut one = all.clone();
-            one.groups = vec![group.clone()];
-            self.check_state(
-                arrival,
-                Some(&group.group_id),
-                &Response::DescribeShareGroupOffsets(one),
-            )
-        })
-    }
-
-    /// Judges a response about this group, or else about the request's transactional id.
-    fn check_state(
-        &mut self,
-        arrival: &Arrival,
-        group: Option<&str>,
-        response: &Response,
-    ) -> Verdict {
         let request = &arrival.request;
+        let group = groups::group_of(request);
         let error = first_error(response);
         let metadata = &self.history.metadata;
         let then = self.monitor.images.get(&arrival.broker_offset);

@@ -230,11 +230,6 @@ impl World {
                 self.must_serve(arrival, id)
             }),
             Request::ListGroups(_) | Request::ListTransactions(_) => are_all_available,
-            // The writer of dead letters asks one broker for all groups.
-            Request::DescribeShareGroupOffsets(it) if it.groups.len() > 1 => it
-                .groups
-                .iter()
-                .all(|it| self.must_serve(arrival, metadata.offsets_partition_of(&it.group_id))),
             _ => match (groups::group_of(request), transactions::id_of(request)) {
                 (Some(group), _) => self.must_serve(arrival, metadata.offsets_partition_of(group)),
                 (_, Some(id)) => {

@@ -29,6 +29,13 @@ const OPERATIONS_PER_CUT: u64 = 1_500;
 const REMOVALS_PER_CUT: u64 = 150;
 /// The mean number of removals per cut in [`TABLE`], whose lags can be judged only soon after a compaction.
 const COMPACTIONS_PER_CUT: u64 = 30;
+const WIPES_PER_CUT: u64 = 16;
+
+/// Whether the request writes zeroes over journal blocks. A block begins with its header.
+fn is_wipe(request: &DiskRequest) -> bool {
+    matches!(request, DiskRequest::Write { file, pieces, .. }
+        if file.ends_with(".ring") && pieces.first().is_some_and(|it| it.iter().all(|byte| *byte == 0)))
+}
 
 /// Returns the remembered batches from this offset on, each with its producer id, epoch, sequences and offsets.
 fn producers_of(log: &Log, from: i64) -> Vec<(i64, i16, (i32, i32, i64, i64))> {
@@ -42,7 +49,10 @@ fn producers_of(log: &Log, from: i64) -> Vec<(i64, i16, (i32, i32, i64, i64))> {
 impl World {
     /// Schedules a restart check at random. It favours removals: they end most procedures, and must follow all syncs.
     pub fn plan_restart(&mut self, node: usize, request: &DiskRequest) {
+        let is_wipe = is_wipe(request);
+        self.findings.count_if("journal-wiped", is_wipe);
         let one_in = match request {
+            _ if is_wipe => WIPES_PER_CUT,
             _ if self.nodes[node].is_resharding => REMOVALS_PER_CUT,
             DiskRequest::Unlink { file } if file.contains(TABLE) => COMPACTIONS_PER_CUT,
             DiskRequest::Unlink { .. } => REMOVALS_PER_CUT,

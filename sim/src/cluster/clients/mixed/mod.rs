@@ -16,8 +16,8 @@ use super::context::{Context, Route};
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
-    CLEANUP_POLICY, EXPIRING, FLUSH_MS, IMPORTED, KEYED, PLAIN, RETENTION_BYTES, RETENTION_MS,
-    STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, TopicPlan, UNSYNCED, WIDE, WINDOWED,
+    CLEANUP_POLICY, EXPIRING, IMPORTED, KEYED, PLAIN, RETENTION_BYTES, RETENTION_MS, STAMPED,
+    TABLE, TIMESTAMP_TYPE, TRIMMED, TopicPlan, WIDE, WINDOWED,
 };
 
 /// The `max.message.bytes` of the topic `stamped`.
@@ -74,13 +74,6 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
             replicas.min(2).max(plan.least_copies),
             &[],
         ));
-    }
-    if plan.flush_messages > 0 {
-        let configs = [
-            ("flush.messages", &plan.flush_messages.to_string()[..]),
-            ("flush.ms", &FLUSH_MS.to_string()),
-        ];
-        all.push(TopicPlan::new(UNSYNCED, 1, 1, &configs));
     }
     all
 }

@@ -107,9 +107,16 @@ impl QueueOperator {
             ("share.session.timeout.ms", "3000"),
             ("share.heartbeat.interval.ms", "700"),
         ];
-        if self.plan.dead_letters > 0 {
-            configs.push(("errors.deadletterqueue.topic.name", DEAD_LETTERS));
-            configs.push(("errors.deadletterqueue.copy.record.enable", "true"));
+        configs.retain(|(_, value)| {
+            self.plan.defaults == 0 || !["earliest", "read_committed"].contains(value)
+        });
+        match self.plan.dead_letters {
+            0 => configs.push(("errors.deadletterqueue.topic.name", "")),
+            1 => configs.extend([
+                ("errors.deadletterqueue.topic.name", DEAD_LETTERS),
+                ("errors.deadletterqueue.copy.record.enable", "true"),
+            ]),
+            _ => {}
         }
         set_limits(group, &self.plan, &configs)
     }

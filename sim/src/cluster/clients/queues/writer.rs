@@ -123,10 +123,9 @@ impl Script for LetterWriter {
         let error = first_error(&response);
         match &response {
             Response::FindCoordinator(it) => self.coordinator = cx.coordinator(it)?,
+            // The response does not say whether the broker still coordinates the group.
             Response::DescribeShareGroupOffsets(it) => {
-                let own = it.groups.iter().find(|it| it.group_id == self.group);
-                self.coordinator
-                    .take_if(|_| own.is_some_and(|it| it.error != ErrorCode::None));
+                self.coordinator.take_if(|_| it.groups.is_empty());
                 self.report(Ok(response), cx);
                 return Ok(true);
             }

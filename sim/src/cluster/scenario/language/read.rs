@@ -13,8 +13,7 @@ use crate::cluster::scenario::workload::RETENTION_MS;
 /// The words that can begin a line in `sim 3`, besides the header keys and `at`.
 const WORDS: [&str; 6] = ["duration", "topic", "clients", "group", "with", "expect"];
 /// The header keys that add clients of the standard topics.
-const STANDARD_CLIENTS: [&str; 8] = [
-    "flush_messages",
+const STANDARD_CLIENTS: [&str; 7] = [
     "pipeliners",
     "members",
     "classic_members",

@@ -65,6 +65,8 @@ impl Plan {
             journal_kib: draw.pick(&[256, 256, 1024]),
             tail_kib: if seed % 100 >= 80 { 16 } else { 65_536 },
             through_bytes: Choices::new(seed, "cluster-through", 0).pick(&[0, 0, 0, 0, 1, 400]),
+            wipe_ms: Choices::new(seed, "cluster-wipe", 0)
+                .pick(&[120_000, 120_000, 120_000, 1_500, 4_000]),
             least_copies: draw.between(1, 2).min(brokers),
             hints_percent: draw.pick(&[0, 50, 100, 100]),
             linger_ms: Choices::new(seed, "cluster-linger", 0).pick(&[0, 0, 300, 2_000]),
@@ -240,10 +242,22 @@ impl Plan {
         }
         plan.add_fork(&mut draw);
         plan.add_wide_topic(&mut Choices::new(seed, "cluster-wide", 0));
+        plan.delay_observers();
         if has(seed, "no-faults", 10) {
             plan.remove_faults();
         }
         plan
+    }
+
+    /// Lets a cluster of one or two voters serve before its observers register, unless a fault needs three copies.
+    fn delay_observers(&mut self) {
+        let can_grow = self.holders() >= 3 && self.brokers - self.observers < 3;
+        if can_grow && !self.loses_directories() && !has_harmless_faults(self.seed) {
+            self.early_client = 1;
+            for node in (0..self.observers as usize).map(Target::Node) {
+                self.insert(Fault::new(0, Kind::Isolate, node, 1_500, 0));
+            }
+        }
     }
 
     /// Adds nearly every local fault once, and disk errors more often. Some reshardings are interrupted by a restart.
@@ -400,7 +414,6 @@ impl Plan {
         // The topic for unclean elections may be down to one copy, and must stay on its two brokers.
         self.unclean &=
             u64::from(!self.loses_directories() && self.holders() > 1 && self.balancer == 0);
-        self.flush_messages *= u64::from(!self.loses_directories() && self.balancer == 0);
         if self.unclean > 0 && self.faults.len() > 4 && draw.chance(2, 3) {
             self.strand_first_replica(draw);
         }

@@ -1,13 +1,16 @@
 //! Adds share groups to the plan of a seed: their clients, and the faults that aim at their saves.
 
+use super::has;
 use super::transactions::CHAOS_MAX_MS;
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::{Cue, Fault, Kind, Plan, Target};
 use crate::cluster::scenario::workload::{QUEUE_GROUPS, QueuesPlan};
 
 impl Plan {
-    pub(super) fn add_queues(&mut self, draw: &mut Choices) {
-        self.workload.queues = Some(QueuesPlan {
+    fn draw_queues(&self, draw: &mut Choices) -> QueuesPlan {
+        // A lower feature level has other defaults.
+        let has_defaults = self.upgrader == 0 && has(self.seed, "queue-defaults", 2);
+        QueuesPlan {
             workers: draw.pick(&[2, 3, 3, 4]),
             locks: draw.pick(&[8, 30, 200]),
             lock_ms: draw.pick(&[1_000, 1_000, 3_000]),
@@ -17,9 +20,14 @@ impl Plan {
             reconfigures: draw.chance(1, 3).into(),
             starts: draw.pick(&[0, 0, 1, 1, 2]),
             backoff_ms: draw.pick(&[0, 0, 300]),
-            dead_letters: draw.below(2),
+            dead_letters: draw.below(2) << u64::from(has_defaults),
             proxies: draw.below(2),
-        });
+            defaults: has_defaults.into(),
+        }
+    }
+
+    pub(super) fn add_queues(&mut self, draw: &mut Choices) {
+        self.workload.queues = Some(self.draw_queues(draw));
         // Only `sim 3` has a line for this workload.
         self.is_sim_3 = true;
         // Each delivery takes a commit, so the run is shorter than others.

@@ -61,7 +61,8 @@ impl Plan {
     fn declare_topics(&mut self, draw: &mut Choices) {
         (self.pipeliners, self.members, self.classic_members) = (0, 0, 0);
         (self.abuser, self.tombstones, self.unclean) = (0, 0, 0);
-        (self.mixed_clients, self.sessions, self.flush_messages) = (0, 0, 0);
+        self.mixed_clients = 0;
+        self.sessions = 0;
         let retention = if self.has_right_time() {
             (RETENTION_MS, "2000")
         } else {

@@ -22,9 +22,7 @@ impl History {
         let mut all = Records::default();
         for partition in self.partitions.values() {
             all += partition.audited.unwrap_or_default();
-            all.acknowledged += partition.acked_from(0).count() as u64 + partition.rewound;
-            all.lost += partition.rewound;
-            all.excused += partition.rewound;
+            all.acknowledged += partition.acked_from(0).count() as u64;
         }
         all
     }
@@ -134,15 +132,14 @@ mod tests {
         for offset in 0..10 {
             history.part((0, 0)).offsets.of(offset).acked = true;
         }
-        history.rewind((0, 0), 9);
         let told = history.records().to_string();
         assert!(
-            told.ends_with(", 9 not read before the run ended"),
+            told.ends_with(", 10 not read before the run ended"),
             "{told}"
         );
-        history.audit((0, 0), 2, 9, &(2..7).collect(), &[7].into());
+        history.audit((0, 0), 2, 10, &(2..7).collect(), &[7].into());
         let told = "records: 10 acknowledged, 5 read back, 2 deleted, 3 lost \
-                    (2 excused by damaged segments or flush.messages)";
+                    (1 excused by damaged segments)";
         assert_eq!(history.records().to_string(), told);
     }
 

@@ -61,8 +61,6 @@ pub struct Partition {
     in_order: BTreeMap<ConnId, Vec<u64>>,
     /// What nobody waited for an answer to.
     pub unanswered: BTreeSet<u64>,
-    /// Acknowledged records that a loss of power took before their sync, as their topic allows.
-    rewound: u64,
     /// What the last reader found.
     audited: Option<Records>,
 }
@@ -330,34 +328,6 @@ impl History {
             }
             _ => {}
         }
-    }
-
-    /// Power was cut, and the topic had opted out of syncing: nobody is owed offsets from `durable` on,
-    /// and others may stand there.
-    pub fn rewind(&mut self, part: Part, durable: i64) {
-        let partition = self.part(part);
-        for value in partition
-            .offsets
-            .from(durable)
-            .filter_map(|(_, known)| known.value)
-        {
-            partition.offset_of.remove(&value);
-        }
-        partition.rewound += partition.acked_from(durable).count() as u64;
-        partition.offsets.cut(durable);
-        partition.epochs.split_off(&durable);
-        partition.sizes.split_off(&durable);
-        partition.lookups.clear();
-        partition.max_acked = partition.max_acked.min(durable - 1);
-        partition.max_end = partition.max_end.min(durable);
-        let sent = self
-            .sent
-            .iter_mut()
-            .filter(|((_, other), _)| *other == part);
-        sent.for_each(|(_, sent)| sent.retain(|_, base| *base < durable));
-        // Who polled beyond that goes on from there, or begins again.
-        self.polled
-            .retain(|(_, other), at| *other != part || *at < durable);
     }
 
     /// A produce was refused for the disk's sake: those to other partitions go on where one's files cannot be

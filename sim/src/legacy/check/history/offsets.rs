@@ -49,15 +49,6 @@ impl Offsets {
         let all = blocks.flat_map(|(block, known)| (block * BLOCK as i64..).zip(known.iter()));
         all.skip_while(move |(offset, _)| *offset < start)
     }
-
-    /// Forget this offset and all behind it.
-    pub fn cut(&mut self, from: i64) {
-        let (block, at) = place(from);
-        self.0.split_off(&(block + 1));
-        if let Some(block) = self.0.get_mut(&block) {
-            block[at..].fill(Known::default());
-        }
-    }
 }
 
 #[cfg(test)]
@@ -76,19 +67,11 @@ mod tests {
             all.filter_map(|(at, known)| Some((at, known.value?)))
                 .collect()
         };
-        for cut in [i64::MAX, 501, 500, 65, 64, 1, -3] {
-            offsets.cut(cut);
-            plain.split_off(&cut);
-            for start in [-9, 0, 1, 63, 64, 499] {
-                let wanted: Vec<_> = plain.range(start..).map(|(at, it)| (*at, *it)).collect();
-                assert_eq!(
-                    values(&offsets, start),
-                    wanted,
-                    "from {start}, cut at {cut}"
-                );
-            }
-            assert_eq!(offsets.get(cut), Known::default());
-            assert_eq!(offsets.get(0).value, plain.get(&0).copied());
+        for start in [-9, 0, 1, 63, 64, 499] {
+            let wanted: Vec<_> = plain.range(start..).map(|(at, it)| (*at, *it)).collect();
+            assert_eq!(values(&offsets, start), wanted, "from {start}");
         }
+        assert_eq!(offsets.get(i64::MAX), Known::default());
+        assert_eq!(offsets.get(0).value, plain.get(&0).copied());
     }
 }

@@ -112,7 +112,6 @@ pub struct Client {
     pub churn: Churn,
     /// What it does, if it follows a script.
     pub script: Option<Script>,
-    opted_out: Option<usize>,
     /// Topics whose records the broker stamps.
     pub(super) stamped: Vec<bool>,
 }
@@ -153,7 +152,6 @@ impl Client {
             next_value: (number + 1) << 32,
             churn: Churn::new(seed, plan.features.contains(&Feature::LongNames)),
             script: None,
-            opted_out: plan.opted_out_topic(),
             stamped: plan.topics.iter().map(Topic::is_stamped).collect(),
         }
     }
@@ -173,13 +171,6 @@ impl Client {
     /// Its next choice at this site.
     pub(super) fn draw(&mut self, site: &'static str) -> Choices {
         self.draws.of(site, self.number)
-    }
-
-    /// Offsets of a partition from `durable` on are void.
-    pub fn rewind(&mut self, part: Part, durable: i64) {
-        if let Some(position) = self.positions.get_mut(&part) {
-            *position = (position.0.min(durable), false);
-        }
     }
 
     /// It comes back after hours, for half as many operations. No log need know it any more.

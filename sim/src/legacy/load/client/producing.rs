@@ -23,18 +23,7 @@ impl Client {
         let count = if choice.chance(1, 6) { 3 } else { 1 };
         let mut parts: BTreeSet<Part> = BTreeSet::new();
         for _ in 0..count {
-            let part = self.some_part(choice, topics);
-            let other = usize::from(part.0 == 0);
-            parts.insert(match self.opted_out {
-                Some(opted_out) if self.is_idempotent() && opted_out == part.0 => {
-                    (other, part.1 % topics[other] as i32)
-                }
-                // Few write to it.
-                Some(opted_out) if !self.is_idempotent() && choice.chance(1, 2) => {
-                    (opted_out, part.1 % topics[opted_out] as i32)
-                }
-                _ => part,
-            });
+            parts.insert(self.some_part(choice, topics));
         }
         let acks = match self.is_idempotent() {
             true => -1,
@@ -93,7 +82,7 @@ impl Client {
         }
         let mut choice = self.draw("burst");
         let part = self.some_part(&mut choice, topics);
-        if Some(part.0) == self.opted_out || !choice.chance(1, 4) {
+        if !choice.chance(1, 4) {
             return None;
         }
         history.mark("burst");
