@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::config_checks::{
     Set, check_cluster, check_dead_letter_name, check_level, check_topic, entries,
 };
-use super::defaults::{sender_of, take_settings, with_fallbacks};
+use super::defaults::{note_request, sender_of, take_settings, with_fallbacks};
 use super::removal::check_decommission;
 use super::security::authorizer;
 use super::setting_values::MIN_ISR;
@@ -201,7 +201,12 @@ fn alter_resource(
         .configs
         .retain(|it| !authorizer::is_own(asked.resource_type, &asked.resource_name, &it.name));
     let of_others = alter_one(budget, image, config, &others, replaces)?;
-    Ok(of_others.into_iter().chain(of_authorizer).collect())
+    let all = [
+        of_others,
+        of_authorizer,
+        note_request(image, &others, replaces),
+    ];
+    Ok(all.into_iter().flatten().collect())
 }
 
 /// Returns the topic whose data loss these changes acknowledge, if any.

@@ -13,7 +13,8 @@ use super::config_checks::{
 use super::setting_values::{MIN_ISR, default_of, is_same, keeps_less};
 use super::space::{Budget, Refusal, invalid_config};
 use crate::api::{
-    AlterConfigsRequest, ConfigChanges, ConfigReplacement, NewConfig, RESOURCE_BROKER, Request,
+    AlterConfigsRequest, ConfigChanges, ConfigReplacement, NewConfig, OPERATION_SET,
+    RESOURCE_BROKER, Request,
 };
 use crate::config::Config;
 use crate::contract::ShardEvent;
@@ -21,9 +22,11 @@ use crate::ids::NodeId;
 use crate::image::Image;
 use crate::image::record::{ConfigEntry, ConfigsRecord, LEVEL, LevelRecord, Record, value_of};
 
-// These are pseudo broker resources. Builds of every feature level keep the first two without acting on them.
+// These are pseudo broker resources. Builds of every feature level keep the first three without acting on them.
 /// The latest value of each config in any node's settings. A config of the cluster that differs came from a request.
 const STATED: &str = "settings";
+/// The configs of [`STATED`] that a request has set. They override the settings even while both have the same value.
+const REQUESTED: &str = "requested";
 /// With a node's id: the settings of that node's last start.
 const OF_NODE: &str = "settings-";
 /// Older builds store the settings of a single broker here.
@@ -45,8 +48,6 @@ struct Stored<'a> {
     cluster: Set<'a>,
     stated: Set<'a>,
     own: Set<'a>,
-    /// Whether the node is the whole cluster.
-    is_single: bool,
     /// The configs for which older builds have followed this node's settings at each start.
     followed: Vec<&'a str>,
 }
@@ -62,7 +63,6 @@ impl<'a> Stored<'a> {
             stated,
             own: set_of(image.broker_configs(&resource)),
             resource,
-            is_single: false,
             followed: Vec::new(),
         }
     }
@@ -84,7 +84,6 @@ impl<'a> Stored<'a> {
             stored.own.extend(last);
             stored.followed = wanted.keys().copied().collect();
             stored.followed.retain(|it| !defaults.was_ignored(it));
-            stored.is_single = true;
         }
         stored.follow(config, wanted)
     }
@@ -109,6 +108,11 @@ impl<'a> Stored<'a> {
         Ok(self)
     }
 
+    fn is_requested(&self, name: &str) -> bool {
+        let requested = value_of(self.image.broker_configs(REQUESTED), name);
+        requested.is_some() && requested == self.cluster.get(name).copied()
+    }
+
     /// Takes a setting that is new on this node, or has changed.
     fn state(&mut self, name: &'a str, value: &'a str) -> Result<(), Refusal> {
         let stated = self.stated.insert(name, value);
@@ -117,29 +121,26 @@ impl<'a> Stored<'a> {
         let takes_data = keeps_less(name, &in_force, value);
         // An older build may have ignored the setting for years.
         let is_first = !self.own.contains_key(name) && !self.followed.contains(&name);
-        let applies = if stored.is_none() || stored == stated {
-            let is_new_cluster = stated.is_none() && self.image.topics().is_empty();
-            if takes_data && is_first && !is_new_cluster {
-                return Err(refusal(name, value, &in_force));
-            }
-            true
-        } else {
-            // An older build has not recorded whether the value came from a request, or from earlier settings.
-            is_first && stated.is_none() && !takes_data && keeps_less(name, value, &in_force)
-        };
-        if applies {
+        let follows = stored.is_none() || (stored == stated && !self.is_requested(name));
+        // The value may stem from a request or from earlier settings. An older build has not recorded which.
+        let is_in_doubt = is_first && stated.is_none();
+        let is_new_cluster = stated.is_none() && self.image.topics().is_empty();
+        if takes_data && is_first && (follows || is_in_doubt) && !is_new_cluster {
+            return Err(refusal(name, value, &in_force));
+        }
+        if follows || (is_in_doubt && !takes_data && keeps_less(name, value, &in_force)) {
             self.cluster.insert(name, value);
         }
         Ok(())
     }
 
-    /// Drops a setting that this node has no more. One node that lacks its file must not delete a cluster's records.
+    /// Drops a setting that this node has no more. A node that lacks its file must not delete records.
     fn withdraw(&mut self, name: &str, value: &str) {
         if self.stated.get(name) != Some(&value) {
             return;
         }
         self.stated.remove(name);
-        let may_reset = self.is_single || !keeps_less(name, value, &default_of(name));
+        let may_reset = !keeps_less(name, value, &default_of(name)) && !self.is_requested(name);
         if may_reset && name != MIN_ISR && self.cluster.get(name) == Some(&value) {
             self.cluster.remove(name);
         }
@@ -257,6 +258,24 @@ pub(super) fn with_fallbacks(image: &Image, configs: &Set) -> Vec<ConfigEntry> {
     all.extend(value_of(image.cluster_configs(), MIN_ISR).map(|it| (MIN_ISR, it)));
     all.extend(configs);
     entries(&all)
+}
+
+/// Returns the record that remembers which settings these changes of the cluster's configs override.
+pub(super) fn note_request(image: &Image, asked: &ConfigChanges, replaces: bool) -> Option<Record> {
+    let before = image.broker_configs(REQUESTED);
+    let mut requested = set_of(if replaces { &[] } else { before });
+    for change in &asked.configs {
+        requested.remove(&*change.name);
+        let is_stated = value_of(image.broker_configs(STATED), &change.name).is_some();
+        let value = change
+            .value
+            .as_deref()
+            .filter(|_| is_stated && change.operation == OPERATION_SET);
+        requested.extend(value.map(|it| (&*change.name, it)));
+    }
+    let is_of_cluster = asked.resource_type == RESOURCE_BROKER && asked.resource_name.is_empty();
+    (is_of_cluster && requested != set_of(before))
+        .then(|| Record::Configs(ConfigsRecord::of_broker(REQUESTED, entries(&requested))))
 }
 
 /// Returns one warning for each setting of this node that another value overrides.

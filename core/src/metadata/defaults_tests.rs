@@ -1,7 +1,7 @@
 //! Starts the nodes of a cluster with changing settings. Node 0 is the controller.
 
 use super::*;
-use crate::api::{ConfigChange, IncrementalAlterConfigsRequest, OPERATION_DELETE, OPERATION_SET};
+use crate::api::{ConfigChange, IncrementalAlterConfigsRequest, OPERATION_DELETE};
 use crate::contract::peer::Registration;
 use crate::ids::Uuid;
 use crate::metadata::brokers::begin_epoch;
@@ -164,6 +164,19 @@ fn a_request_overrides_the_settings_until_it_is_reset() {
 }
 
 #[test]
+fn a_request_holds_although_it_has_the_value_of_the_setting() {
+    for (nodes, settings) in [
+        (1, ""),
+        (1, "log.retention.ms=4"),
+        (3, "log.retention.ms=4"),
+    ] {
+        let mut cluster = Cluster::new(nodes, "log.retention.ms=5");
+        cluster.alter_retention(Some("5"));
+        assert_eq!(cluster.retention_after(nodes - 1, settings), "5");
+    }
+}
+
+#[test]
 fn a_new_setting_that_keeps_less_stops_the_start_until_a_request_has_set_it() {
     for node in [0, 1] {
         let mut cluster = Cluster::new(3, "");
@@ -202,7 +215,10 @@ fn brokers_give_a_cluster_without_topics_what_its_controller_lacks() {
 
 #[test]
 fn a_value_that_an_older_build_has_stored_can_only_grow() {
-    for (wanted, in_force) in [("4", "5"), ("6", "6"), ("-1", "-1")] {
+    let mut cluster = Cluster::of_older_build(3, "5", &[""]);
+    assert!(cluster.start(1, "log.retention.ms=4").is_err());
+    assert_eq!(cluster.retention_after(1, "log.retention.ms=-1"), "-1");
+    for (wanted, in_force) in [("5", "5"), ("6", "6"), ("-1", "-1")] {
         let mut cluster = Cluster::of_older_build(3, "5", &[""]);
         let settings = format!("{RETENTION}={wanted}");
         for node in [1, 0, 2, 1] {
@@ -241,6 +257,8 @@ fn a_node_without_its_setting_never_shortens_the_retention_of_a_cluster() {
         let mut cluster = Cluster::new(3, &format!("{RETENTION}={value} {MIN_ISR}=3"));
         assert_eq!(cluster.retention_after(1, ""), after);
         assert_eq!(cluster.value(MIN_ISR), "3");
+        let mut single = Cluster::new(1, &format!("{RETENTION}={value}"));
+        assert_eq!(single.retention_after(0, ""), after);
     }
 }
 

@@ -122,7 +122,7 @@ fn a_rolling_restart_changes_the_retention_but_a_first_shorter_one_stops_the_sta
 #[test]
 fn a_variable_of_kafka_sets_the_retention_unless_it_is_new_and_shorter() {
     let site = Site::new("retention-variable");
-    site.write("server.properties", "log.retention.ms=7200000\n");
+    site.write("server.properties", "log.retention.hours=2\n");
     let command = |data: &str| {
         let mut command = dev(&site.0.join(data));
         command

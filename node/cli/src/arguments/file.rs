@@ -68,7 +68,7 @@ pub(super) fn read(
             }
         })?
         .entries;
-    variables.check_offsets_retention(of_file.iter().filter_map(setting))?;
+    variables.check(&Vec::from_iter(of_file.iter().filter_map(setting)))?;
     of_file.retain(|it| !setting(it).is_some_and(|it| variables.overrides(it.0)));
     let mut source = kafka_file::read("", "", variables)?;
     source.entries.splice(0..0, of_file);

@@ -39,7 +39,8 @@ pub fn read(path: &str, text: &str, variables: &KafkaVariables) -> Result<Source
         path: path.into(),
         source,
     })?;
-    variables.check_offsets_retention(rest.iter().map(|it| (&it.key[..], &it.value[..])))?;
+    let keys = rest.iter().map(|it| (&it.key[..], &it.value[..]));
+    variables.check(&Vec::from_iter(keys))?;
     rest.retain(|it| !variables.overrides(&it.key));
     rest.extend(variables.properties.iter().cloned());
     let mut file = File {

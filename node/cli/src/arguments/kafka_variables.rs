@@ -48,7 +48,17 @@ fn is_of_broker(key: &str) -> bool {
         || settings().contains(&key)
         || UNLISTED.contains(&key)
         || key.starts_with("listener.name.")
-        || meant_key(key).is_some()
+        // A consumer's config that resembles a broker's.
+        || (meant_key(key).is_some() && key != "fetch.min.bytes")
+}
+
+/// The index in `RETENTION` of the key that counts among these, and its value in milliseconds.
+fn log_retention(keys: &[(&str, &str)]) -> Option<(usize, u64)> {
+    let find = |name: &str| keys.iter().rfind(|it| it.0 == name);
+    let unit = RETENTION.iter().position(|it| find(it).is_some())?;
+    let value: i64 = find(RETENTION[unit])?.1.parse().ok()?;
+    let count = u64::try_from(value).unwrap_or(u64::MAX);
+    Some((unit, count.saturating_mul([1, 60_000, 3_600_000][unit])))
 }
 
 impl KafkaVariables {
@@ -82,13 +92,31 @@ impl KafkaVariables {
         has(key) || (RETENTION.contains(&key) && RETENTION.into_iter().any(has))
     }
 
-    /// Refuses a variable that keeps committed offsets for a shorter time than the keys and values of the file do.
-    ///
+    /// Refuses a variable that would delete data sooner than the keys and values of the file lead one to expect.
+    pub fn check(&self, file: &[(&str, &str)]) -> Result<(), ArgumentError> {
+        self.check_log_retention(file)?;
+        self.check_offsets_retention(file)
+    }
+
+    /// In Kafka the finer unit wins wherever it is set, while a variable overrides a file here.
+    fn check_log_retention(&self, file: &[(&str, &str)]) -> Result<(), ArgumentError> {
+        let own: Vec<_> = (self.properties.iter())
+            .map(|it| (&it.key[..], &it.value[..]))
+            .collect();
+        match log_retention(&own).zip(log_retention(file)) {
+            Some(((unit, own), (finer, other))) if finer < unit && own < other => {
+                let why = format!(
+                    "the file's {} keeps records for longer, and wins in Kafka; remove one of the two",
+                    RETENTION[finer]
+                );
+                Err(ArgumentError::invalid(&self.names[RETENTION[unit]], why))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Older builds have ignored the variable. The metadata shows that for the retention of records, but not for this one.
-    pub fn check_offsets_retention<'a>(
-        &self,
-        mut file: impl Iterator<Item = (&'a str, &'a str)>,
-    ) -> Result<(), ArgumentError> {
+    fn check_offsets_retention(&self, file: &[(&str, &str)]) -> Result<(), ArgumentError> {
         let Some(own) = self
             .properties
             .iter()
@@ -98,7 +126,10 @@ impl KafkaVariables {
         };
         let mut all = BrokerSettings::list().into_iter();
         let default = all.find(|it| it.0 == OFFSETS_RETENTION).map(|it| it.1);
-        let of_file = file.find(|it| it.0 == OFFSETS_RETENTION).map(|it| it.1);
+        let of_file = file
+            .iter()
+            .find(|it| it.0 == OFFSETS_RETENTION)
+            .map(|it| it.1);
         let minutes = |text: &str| text.parse::<u64>().ok();
         let other = of_file.or(default.as_deref()).and_then(minutes);
         match minutes(&own.value).zip(other) {
