@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use seedlog_base::logging::escape;
+use seedlog_client::resend::DEAD_LETTER_TOPIC;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{configs_in, configs_request};
 use seedlog_core::api::{RESOURCE_GROUP, Request};
@@ -20,6 +21,7 @@ pub struct GivenUp {
     is_in_doubt: bool,
     /// Each further request would show in the audit log.
     is_denied: bool,
+    has_letters: bool,
 }
 
 impl GivenUp {
@@ -34,8 +36,10 @@ impl GivenUp {
             .and_then(|it| configs_in(it, group));
         self.is_denied =
             (configs.as_ref()).is_err_and(|it| it.code() == ErrorCode::GroupAuthorizationFailed);
-        let config = configs.ok()?.into_iter().find(|it| it.name == LIMIT)?;
-        config.value?.parse().ok()
+        let configs = configs.ok()?;
+        let value = |name| configs.iter().find(|it| it.name == name)?.value.as_deref();
+        self.has_letters = value(DEAD_LETTER_TOPIC).is_some_and(|it| !it.trim().is_empty());
+        value(LIMIT)?.parse().ok()
     }
 
     /// Notes a failed attempt. Returns what becomes of the job.
@@ -78,8 +82,12 @@ impl GivenUp {
             format!(
                 "may have given up {jobs}; the group's {LIMIT} could not be read, which needs DESCRIBE_CONFIGS"
             )
-        } else {
+        } else if self.has_letters {
             format!("gave up {jobs}; `seedlog group resend {group}` sends dead letters back")
+        } else {
+            format!(
+                "gave up {jobs}; the group has no dead letter topic, so read such jobs with `seedlog consume --from`"
+            )
         }))
     }
 }

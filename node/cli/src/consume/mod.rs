@@ -155,7 +155,7 @@ fn consume_alone(
         if readers.is_empty() {
             break;
         }
-        check_output_open()?;
+        check_output_open(options)?;
         print_more(client, &mut readers, printed)?;
         // The first topics may fill a response, so each comes first in turn.
         readers.rotate_left(1);
@@ -198,7 +198,7 @@ fn consume_in_group(
 ) -> Result<(), CommandError> {
     let is_stopped = watch_signals()?;
     while printed.left > 0 && !is_stopped() {
-        check_output_open()?;
+        check_output_open(reader.options)?;
         member.poll(client)?;
         reader.next = member.positions();
         reader.keep_unread();

@@ -183,7 +183,11 @@ pub fn watch_signals() -> Result<impl Fn() -> bool, CommandError> {
 }
 
 /// Detects a closed output pipe. Without new records, no write would notice it.
-pub fn check_output_open() -> Result<(), CommandError> {
+pub fn check_output_open(options: &Consume) -> Result<(), CommandError> {
+    // A command of --exec meets a closed output itself, and need not use it at all.
+    if options.exec.is_some() {
+        return Ok(());
+    }
     let stdout = io::stdout();
     // macOS reports no event for a descriptor that asks for none.
     let mut polled = [PollFd::new(&stdout, PollFlags::OUT)];

@@ -301,7 +301,7 @@ impl Work<'_> {
         let mut retries = Retries::default();
         let mut is_busy = false;
         while self.printed.left > 0 && !(self.is_stopped)() {
-            check_output_open()?;
+            check_output_open(self.reader.options)?;
             self.member.heartbeat(self.client, false)?;
             let before = self.printed.left;
             let error = self.round(is_busy)?;
