@@ -92,10 +92,6 @@ impl TopicConfig {
             config.compacts = true;
             config.keeps_all = true;
         }
-        // A letter has no key, so a cluster that compacts by default would refuse it.
-        if topic.name == super::DEAD_LETTERS_TOPIC {
-            config.compacts = false;
-        }
         // No default of the cluster may lose a change of the registry, or refuse it.
         if topic.name == super::SCHEMAS_TOPIC {
             config = TopicConfig {

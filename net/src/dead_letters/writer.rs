@@ -9,7 +9,7 @@ use bytes::Bytes;
 use seedlog_core::api::AcknowledgeType::{Accept, Release};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::image::{DeadLetterConfig, DeadLetterConfigs};
+use seedlog_core::image::{DEAD_LETTERS_TOPIC, DeadLetterConfig, DeadLetterConfigs};
 use seedlog_core::message;
 use seedlog_core::planted::{Bug, Knobs};
 use seedlog_core::principal::Identity;
@@ -27,6 +27,12 @@ const QUEUES_MAX: usize = 4;
 /// The most letters of one fetch. It takes no further copy once it has so many bytes of them.
 const LETTERS_MAX: i32 = 100;
 const COPIED_BYTES_MAX: usize = 8 << 20;
+/// A letter must last as long as its job, whose topic may keep records for ever. So only a size bounds the default topic.
+const DEFAULT_TOPIC_CONFIGS: [(&str, &str); 3] = [
+    ("cleanup.policy", "delete"),
+    ("retention.bytes", "4294967296"),
+    ("retention.ms", "-1"),
+];
 /// The errors by which a topic refuses a record, however often it is sent.
 const REFUSALS: [ErrorCode; 4] = [
     ErrorCode::MessageTooLarge,
@@ -323,7 +329,13 @@ impl Writer {
                 self.queues.remove(&queue);
             }
             Some(config) if config.partitions == 0 => {
+                let configs = DEFAULT_TOPIC_CONFIGS
+                    .iter()
+                    .filter(|_| config.topic == DEAD_LETTERS_TOPIC);
                 let topic = NewTopic {
+                    configs: configs
+                        .map(|(name, value)| NewConfig::new(name, value))
+                        .collect(),
                     name: config.topic.clone(),
                     partitions: -1,
                     replication_factor: -1,

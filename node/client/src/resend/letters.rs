@@ -47,7 +47,7 @@ impl Summary {
         let counts = [
             (
                 self.without_copy,
-                "letters without a copy whose records retention or compaction has removed",
+                "letters without a copy whose records a deletion, retention or compaction has removed",
             ),
             (self.of_others, "records that are not letters of this group"),
             (

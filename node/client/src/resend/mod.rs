@@ -30,7 +30,7 @@ use sender::Sender;
 pub use transport::{Destination, Transport, run_blocking};
 use transport::{call, describe_topic, list_offset, read};
 
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 /// The configs of `GROUP.resend`. A lock must outlast the search for one fetch's records.
 const CONFIGS: [(&str, &str); 6] = [
     ("share.auto.offset.reset", "earliest"),

@@ -32,6 +32,7 @@ const REFUSALS: [ErrorCode; 3] = [
 ];
 const UNVERIFIED: &str = "their topic no longer has the same record, so the copy may be forged or outdated; --force sends it";
 const NOT_DELIVERED: &str = "they point to records that the group has not been delivered, so they may be forged; --force sends those records";
+const NO_TOPIC: &str = "they point into a topic that does not exist; --force passes them for good";
 const OTHER_TOPIC: &str =
     "they point into another topic of the same name; --force sends the records at their offsets";
 
@@ -116,7 +117,7 @@ pub struct Sender {
     producer_id: Option<i64>,
     sequences: BTreeMap<TopicPartition, i32>,
     /// The first error of each partition. This resend does not try it again.
-    errors: BTreeMap<TopicPartition, String>,
+    errors: BTreeMap<TopicPartition, ClientError>,
 }
 
 impl Sender {
@@ -135,12 +136,14 @@ impl Sender {
         }
         let mut all = Vec::new();
         for (partition, mut jobs) in by_partition {
-            if !self.errors.contains_key(&partition)
+            // A letter without a copy has a fate of its own if its topic is gone.
+            let is_gone = |it: &ClientError| it.code() == ErrorCode::UnknownTopicOrPartition;
+            if self.errors.get(&partition).is_none_or(is_gone)
                 && let Err(error) = self.send_to(transport, &partition, &mut jobs).await
             {
-                self.errors.insert(partition.clone(), error.to_string());
+                self.errors.insert(partition.clone(), error);
             }
-            let waits = || Fate::Waits(self.errors[&partition].clone());
+            let waits = || Fate::Waits(self.errors[&partition].to_string());
             all.extend(
                 jobs.into_iter()
                     .map(|(job, fate)| (job, fate.unwrap_or_else(waits))),
@@ -156,9 +159,23 @@ impl Sender {
         partition: &TopicPartition,
         jobs: &mut Jobs,
     ) -> Result<(), ClientError> {
+        let topic = match describe_topic(transport, &partition.topic).await {
+            Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {
+                // The broker that has responded may only be behind.
+                for (_, fate) in undecided(jobs).filter(|(job, _)| job.is_pointer) {
+                    *fate = Some(if self.is_forced {
+                        Fate::Gone
+                    } else {
+                        Fate::Waits(NO_TOPIC.into())
+                    });
+                }
+                return Err(error);
+            }
+            other => other?,
+        };
         find_written(transport, partition, jobs).await?;
         if !self.is_forced {
-            self.verify_pointers(transport, partition, jobs).await?;
+            self.verify_pointers(partition, &topic.id.to_base64(), jobs);
         }
         read_originals(transport, partition, jobs, self.is_forced).await?;
         // After a refusal, each job goes alone, so that only the refused ones wait.
@@ -188,30 +205,21 @@ impl Sender {
     }
 
     /// Lets each letter without a copy wait that may point to another record than its job.
-    async fn verify_pointers(
-        &self,
-        transport: &mut impl Transport,
-        partition: &TopicPartition,
-        jobs: &mut Jobs,
-    ) -> Result<(), ClientError> {
-        let pointers = Vec::from_iter(undecided(jobs).filter(|(job, _)| job.is_pointer));
-        if pointers.is_empty() {
-            return Ok(());
-        }
-        let id = describe_topic(transport, &partition.topic)
-            .await?
-            .id
-            .to_base64();
+    fn verify_pointers(&self, partition: &TopicPartition, topic_id: &str, jobs: &mut Jobs) {
         let delivered = self.delivered.as_ref();
         let end = delivered.map_or(i64::MAX, |it| it.get(partition).copied().unwrap_or(0));
-        for (job, fate) in pointers {
-            if job.origin.topic_id.as_ref().is_some_and(|it| *it != id) {
+        for (job, fate) in undecided(jobs).filter(|(job, _)| job.is_pointer) {
+            if job
+                .origin
+                .topic_id
+                .as_ref()
+                .is_some_and(|it| it != topic_id)
+            {
                 *fate = Some(Fate::Waits(OTHER_TOPIC.into()));
             } else if job.origin.offset >= end {
                 *fate = Some(Fate::Waits(NOT_DELIVERED.into()));
             }
         }
-        Ok(())
     }
 
     /// Writes one batch as an idempotent producer, so that a retry repeats nothing.

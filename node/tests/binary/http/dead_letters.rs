@@ -441,6 +441,7 @@ fn without_a_config_or_a_right_a_failed_job_has_a_letter_that_only_points_to_it(
     let letters = run("consume __seedlog_dead_letters --until-end -o json");
     assert_eq!(letters.matches(r#""value":null"#).count(), 2, "{letters}");
     assert_eq!(admin.get("/topics").ok(), json!(["t"]));
+    assert!(run("topic describe __seedlog_dead_letters").contains("retention.ms=-1"));
     let forged = admin.post("/topics/__seedlog_dead_letters", values(&[json!(0)]));
     assert!(
         !forged.body.to_string().contains(r#""offset":2"#),
@@ -490,4 +491,10 @@ fn a_letter_without_a_copy_sends_back_no_other_record_than_its_job() {
     }
     assert_eq!(run(&broker, "consume t --until-end"), "a\nb\nc\n");
     assert_eq!(run(&broker, "consume payments --until-end"), "paid\n");
+
+    run(&broker, "topic rm t");
+    run(&broker, "topic rm payments");
+    assert!(incomplete_resend(&broker).contains("--force passes them for good"));
+    tried(&broker, "group resend g --execute --force");
+    assert!(run(&broker, "group resend g --execute").starts_with("no letter"));
 }
