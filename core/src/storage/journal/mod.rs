@@ -13,13 +13,14 @@ mod carry_forward;
 mod file;
 mod recovery;
 mod wipe;
+mod wipe_round;
 mod write_through;
 
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use self::wipe::Wipe;
+use self::wipe_round::Wipe;
 use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
 use crate::format::frame::may_be_extent;
