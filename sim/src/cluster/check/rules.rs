@@ -71,6 +71,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("madsim", "madsim resets each node that is killed."),
     ("malformed", "A history from real clients is well formed."),
     ("member-lost", "A coordinator remembers each member until its session expires."),
+    ("min-isr-default", "A sound cluster of three brokers or more has a min ISR of 2."),
     ("mirror-differs", "Each record of a mirror topic is the source's committed one, and all are of one history."),
     ("mirror-foreign", "Only the mirror writes before a promotion, and never to a broker that knows of it."),
     ("mirror-hole", "Below its end, a mirror topic lacks only what the source has removed."),

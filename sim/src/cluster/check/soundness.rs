@@ -10,8 +10,9 @@ use seedlog_core::metadata::{METADATA, OFFSETS_TOPIC, PartitionState};
 use seedlog_core::shard::Shard;
 
 use super::availability::{Availability, can_commit};
-use super::monitor::partitions_of;
+use super::monitor::{default_min_isr, partitions_of};
 use crate::cluster::history::Phase;
+use crate::cluster::report::findings::{Verdict, require};
 use crate::cluster::world::World;
 use crate::cluster::world::node::Node;
 
@@ -51,6 +52,19 @@ impl World {
                 self.history.done.clear();
             }
         }
+    }
+
+    /// The other rules take the cluster's min ISR as they find it.
+    pub fn check_default_min_isr(&self) -> Verdict {
+        let image = self.monitor.newest();
+        let brokers = image.members().values().filter(|it| it.is_broker).count();
+        let default = default_min_isr(image);
+        require!(
+            self.history.sound_us.is_none() || brokers < 3 || default == Some(2),
+            "min-isr-default",
+            "the cluster has {brokers} brokers, and its min.insync.replicas is {default:?}"
+        );
+        Ok(())
     }
 
     pub fn is_frozen(&self, node: NodeId) -> bool {

@@ -2,11 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use seedlog_core::image::DEAD_LETTERS_TOPIC;
-
 use super::expect::{Expectation, unmet};
 use super::workload::{
-    DEAD_LETTERS, MIRRORED, TransactionsPlan, UNCLEAN, WIDE, Workload, source_of,
+    MIRRORED, TransactionsPlan, UNCLEAN, WIDE, Workload, holds_letters, source_of,
 };
 use crate::cluster::history::tenancy::is_tenant_topic;
 use crate::cluster::report::findings::Findings;
@@ -554,7 +552,7 @@ impl Plan {
     /// Whether this topic is used only by the client that created it, or by the group members.
     pub(crate) fn is_private(&self, topic: &str) -> bool {
         (self.workload.is_standard() && topic.starts_with("topic-"))
-            || [DEAD_LETTERS, DEAD_LETTERS_TOPIC].contains(&topic)
+            || holds_letters(topic)
             || (self.workload.mirror.is_some() && source_of(topic).is_some())
     }
 

@@ -1,5 +1,7 @@
 //! The topics, clients and consumer groups of a run.
 
+use seedlog_core::image::DEAD_LETTERS_TOPIC;
+
 use crate::kernel::MIRROR_PREFIX;
 
 /// A standard topic of three replicas, from which nothing is deleted.
@@ -174,6 +176,10 @@ pub const FOREIGN_KEY: &str = "foreign";
 
 /// The offsets that a forced promotion may skip. The gap must not fit into 32 bits.
 pub const SKIPPED: i64 = 1 << 33;
+
+pub fn holds_letters(topic: &str) -> bool {
+    [DEAD_LETTERS, DEAD_LETTERS_TOPIC].contains(&topic)
+}
 
 /// Returns the source of a copy.
 pub fn source_of(topic: &str) -> Option<&str> {

@@ -65,6 +65,7 @@ impl World {
         self.events = 0;
         self.after(LOOK_EVERY_US, Event::Look);
         self.look_at_availability();
+        self.check_default_min_isr()?;
         self.look_at_deletions();
         self.note_skews();
         self.stops_end()?;

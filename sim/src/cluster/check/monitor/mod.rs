@@ -20,6 +20,7 @@ use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::UNCLEAN;
 use crate::cluster::world::node::{ShardAddress, replicas_of};
 
+const MIN_ISR: &str = "min.insync.replicas";
 static NO_IMAGE: Image = Image::NONE;
 
 /// The state that the monitor has observed on all brokers so far.
@@ -68,13 +69,20 @@ pub struct Monitor {
     empty_fetches: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
 }
 
+/// Returns the cluster's `min.insync.replicas`, which it lacks until it has three brokers.
+pub fn default_min_isr(image: &Image) -> Option<u64> {
+    let mut configs = image.cluster_configs().iter();
+    configs.find(|it| it.key == MIN_ISR)?.value.parse().ok()
+}
+
 /// Computes the effective `min.insync.replicas` without the core's code. Returns 0 if there is no such partition.
 pub fn min_isr(image: &Image, id: PartitionId) -> usize {
     let set = image
         .topic_of(id)
-        .and_then(|it| setting(it, "min.insync.replicas"));
+        .and_then(|it| setting(it, MIN_ISR))
+        .or_else(|| default_min_isr(image));
     image.partition(id).map_or(0, |it| {
-        (it.replicas.len() - usize::from(it.adding)).min(set.unwrap_or(2) as usize)
+        (it.replicas.len() - usize::from(it.adding)).min(set.unwrap_or(1) as usize)
     })
 }
 
