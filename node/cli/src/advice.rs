@@ -51,7 +51,7 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
         }
         ErrorCode::GroupAuthorizationFailed => {
             "; log in with --command-config as a user who has access, or have an administrator run `seedlog acl add \
-             --allow USER --group GROUP --operation read` (or describe, or delete)"
+             --allow USER --group GROUP --operation read` (or describe, delete, describe-configs or alter-configs)"
         }
         ErrorCode::TransactionalIdAuthorizationFailed => {
             "; log in with --command-config as a user who has access, or have an administrator run `seedlog acl add \
