@@ -29,7 +29,7 @@ records() { seedlog consume "$1" --until-end -o json -b $B | sed 's/"timestamp":
 "#;
 
 /// Variables of the shell, and the addresses in them.
-fn addresses(broker: &Broker) -> [(&'static str, String); 8] {
+fn addresses(broker: &Broker) -> [(&'static str, String); 9] {
     let registry = broker.banner.split("schema registry: ").nth(1);
     [
         (
@@ -40,6 +40,8 @@ fn addresses(broker: &Broker) -> [(&'static str, String); 8] {
                 .into(),
         ),
         ("PEER", address(7990)),
+        // Sessions run in parallel, and one of them listens at $PEER.
+        ("UNUSED", address(7991)),
         ("B", broker.address.clone()),
         ("WEB", ports::replying("HTTP/1.1 400 Bad Request\r\n\r\n")),
         ("SILENT", ports::replying("")),

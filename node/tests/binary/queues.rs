@@ -190,9 +190,9 @@ fn from_applies_only_to_a_topic_that_the_group_has_never_read() {
 
     // The worker of another topic keeps this one from setting the start.
     client_with(&broker, &words("produce t"), b"job\n");
-    client_with(&broker, &words("produce u"), b"skipped\n");
+    client_with(&broker, &words("produce u"), b"older\n");
     let script = format!(
-        "{} consume u --queue g --accept-loss --until-end -b {}",
+        "{} consume u --queue g --from end --accept-loss --until-end -b {}",
         env!("CARGO_BIN_EXE_seedlog"),
         broker.address
     );
