@@ -1,5 +1,8 @@
 //! Checks decommissioning and automatic rebalancing. The checks share no code with the core's planner.
 
+use std::collections::BTreeSet;
+
+use seedlog_core::api::Request;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::balancing::AUTO_REBALANCE;
 use seedlog_core::metadata::Image;
@@ -13,17 +16,41 @@ fn replicas_on(image: &Image, node: NodeId) -> usize {
     all.filter(|it| it.1.replicas.contains(&node)).count()
 }
 
-/// Whether the partition's topic names no replication factor.
-fn is_internal(image: &Image, id: PartitionId) -> bool {
-    image
-        .topic_of(id)
-        .is_some_and(|it| it.name().starts_with("__"))
+fn name_of(image: &Image, id: PartitionId) -> &str {
+    image.topic_of(id).map_or("", |it| it.name())
 }
 
-/// Whether a partition of an internal topic has gone up to three replicas.
-pub fn has_grown(old: &Image, new: &Image, id: PartitionId) -> bool {
-    let factor = |image: &Image| image.partition(id).map(|it| it.final_replicas().len());
-    is_internal(new, id) && factor(old).is_some_and(|it| it < 3) && factor(new) == Some(3)
+fn is_internal(topic: &str) -> bool {
+    topic.starts_with("__")
+}
+
+/// The topics that a client has asked to create without a replication factor.
+#[derive(Clone, Debug, Default)]
+pub struct DefaultFactors(BTreeSet<String>);
+
+impl DefaultFactors {
+    pub fn note(&mut self, request: &Request) {
+        match request {
+            Request::CreateTopics(it) => {
+                let unnamed = it.topics.iter().filter(|it| it.replication_factor == -1);
+                self.0.extend(unnamed.map(|it| it.name.clone()));
+            }
+            Request::Metadata(it) if it.allow_auto_topic_creation => {
+                let named = it.topics.iter().flatten();
+                self.0.extend(named.filter_map(|it| it.name.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether a partition of such a topic, or of an internal one, has gone up to three replicas.
+    pub fn has_grown(&self, old: &Image, new: &Image, id: PartitionId) -> bool {
+        let factor = |image: &Image| image.partition(id).map(|it| it.final_replicas().len());
+        let topic = name_of(new, id);
+        (is_internal(topic) || self.0.contains(topic))
+            && factor(old).is_some_and(|it| it < 3)
+            && factor(new) == Some(3)
+    }
 }
 
 /// Checks that the internal topics have three replicas if they can. No client may have lowered a replication factor.
@@ -32,7 +59,7 @@ pub fn check_grown(image: &Image) -> Verdict {
     let brokers = members
         .filter(|it| it.is_broker && !image.is_decommissioning(it.node))
         .count();
-    for (id, state) in partitions_of(image).filter(|(id, _)| is_internal(image, *id)) {
+    for (id, state) in partitions_of(image).filter(|(id, _)| is_internal(name_of(image, *id))) {
         require!(
             image.level() < 10 || brokers < 3 || state.replicas.len() >= 3,
             "not-grown",
@@ -43,8 +70,8 @@ pub fn check_grown(image: &Image) -> Verdict {
     Ok(())
 }
 
-/// Judges the controller's decisions between two images. With `keeps_factors`, no client changes a replication factor.
-pub fn check(old: &Image, new: &Image, keeps_factors: bool) -> Verdict {
+/// Judges the controller's decisions between two images. `defaults` is given if no client changes a replication factor.
+pub fn check(old: &Image, new: &Image, defaults: Option<&DefaultFactors>) -> Verdict {
     for (id, state) in partitions_of(new) {
         let before = old.partition(id);
         for node in &state.replicas {
@@ -68,7 +95,7 @@ pub fn check(old: &Image, new: &Image, keeps_factors: bool) -> Verdict {
         }
         let factors = [before.unwrap_or(state), state].map(|it| it.final_replicas().len());
         require!(
-            !keeps_factors || factors[0] == factors[1] || has_grown(old, new, id),
+            factors[0] == factors[1] || defaults.is_none_or(|it| it.has_grown(old, new, id)),
             "factor-changed",
             "{id:?} goes from {} to {} replicas",
             factors[0],

@@ -1,5 +1,6 @@
-//! Reads a topic's configs without the core's code.
+//! Reads configs without the core's code.
 
+use seedlog_core::image::ConfigEntry;
 use seedlog_core::metadata::Topic;
 
 use crate::cluster::scenario::workload::{
@@ -10,8 +11,11 @@ pub const WEEK_MS: u64 = 7 * 86_400_000;
 
 /// Returns a numeric topic config, if the topic sets it.
 pub fn setting(topic: &Topic, key: &str) -> Option<u64> {
-    let config = topic.configs().iter().find(|it| it.key == key)?;
-    config.value.parse().ok()
+    number_in(topic.configs(), key)
+}
+
+pub fn number_in(configs: &[ConfigEntry], key: &str) -> Option<u64> {
+    configs.iter().find(|it| it.key == key)?.value.parse().ok()
 }
 
 pub fn has_setting(topic: &Topic, key: &str, value: &str) -> bool {

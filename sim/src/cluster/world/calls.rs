@@ -89,6 +89,7 @@ impl World {
             let text = format_args!("c{client}>n{} {}", it.node, words::asked(request));
             self.findings.trace("client", text);
         }
+        self.default_factors.note(request);
         self.send_request(conn, request, version);
     }
 

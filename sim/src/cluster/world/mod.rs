@@ -25,6 +25,7 @@ use seedlog_core::planted::Knobs;
 use seedlog_net::client;
 
 use super::check::availability::Availability;
+use super::check::balance::DefaultFactors;
 use super::check::groups::StoredGroups;
 use super::check::monitor::Monitor;
 use super::check::promises::Promises;
@@ -172,6 +173,7 @@ pub struct World {
     pub mirrors: mirrors::Judge,
     pub monitor: Monitor,
     pub availability: Availability,
+    pub default_factors: DefaultFactors,
     pub responses: Responses,
     pub skews: Skews,
     pub tables: BTreeMap<PartitionId, Table>,
@@ -222,6 +224,7 @@ impl World {
             connections: BTreeMap::new(),
             held: BTreeMap::new(),
             availability: Availability::default(),
+            default_factors: DefaultFactors::default(),
             responses: Responses::default(),
             skews: Skews::default(),
             tables: BTreeMap::new(),

@@ -186,9 +186,11 @@ impl World {
         let judge = |old: &Image, new: &Image| check_eligible(old, new, replaced);
         // Min ISR may have been lower between the two images.
         judge(old, new).or_else(|_| log.judge_each_decision(old, new, judge).map(drop))?;
-        let grown = partitions_of(new).any(|(id, _)| balance::has_grown(old, new, id));
+        let defaults = &self.default_factors;
+        let grown = partitions_of(new).any(|(id, _)| defaults.has_grown(old, new, id));
         self.findings.count_if("topic-grew", grown);
-        balance::check(old, new, self.plan.balancer > 0 && self.plan.mover == 0)
+        let keeps_factors = self.plan.balancer > 0 && self.plan.mover == 0;
+        balance::check(old, new, keeps_factors.then_some(defaults))
     }
 
     fn leases_are_earned(&mut self, place: ShardAddress, out: &Effects) -> Verdict {

@@ -11,7 +11,7 @@ use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::commits::{Commits, LastSeen, ReplicaOffsets};
-use super::configs::{Limits, setting};
+use super::configs::{Limits, number_in, setting};
 use super::voters::Voters;
 use crate::cluster::report::facts::{Contradicted, Fact};
 use crate::cluster::report::findings::{Findings, Verdict, require};
@@ -71,8 +71,7 @@ pub struct Monitor {
 
 /// Returns the cluster's `min.insync.replicas`, which it lacks until it has three brokers.
 pub fn default_min_isr(image: &Image) -> Option<u64> {
-    let mut configs = image.cluster_configs().iter();
-    configs.find(|it| it.key == MIN_ISR)?.value.parse().ok()
+    number_in(image.cluster_configs(), MIN_ISR)
 }
 
 /// Computes the effective `min.insync.replicas` without the core's code. Returns 0 if there is no such partition.
