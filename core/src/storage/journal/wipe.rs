@@ -6,7 +6,6 @@
 
 use bytes::Bytes;
 
-use super::wipe_round::Step;
 use crate::contract::DiskAction;
 use crate::disk::{DiskRequest, DiskResult};
 use crate::format::ring::PAGE;
@@ -31,39 +30,27 @@ impl Storage {
         if turn.config.is_quorum() || !self.may_wipe(turn.has_metadata()) {
             return;
         }
-        let wipe = &mut self.journal.wipe;
-        match wipe.step {
-            Step::Idle if wipe.has_written => {
-                wipe.begin_round(
-                    turn.after_ms(turn.config.limits.wipe_ms),
-                    self.journal.ring.next_seq(),
-                );
-            }
-            Step::Waiting(until) if until <= turn.now.mono => wipe.step = Step::Freeing,
-            _ => {}
-        }
+        let due_at = turn.after_ms(turn.config.limits.wipe_ms);
+        let next_block = self.journal.ring.next_seq();
+        self.journal.wipe.plan(turn.now.mono, due_at, next_block);
     }
 
     /// Writes the next zeroes, once a durable block has freed all marked pages.
     pub(in crate::storage) fn wipe(&mut self, turn: &mut Turn) {
         let journal = &self.journal;
-        let is_due = match journal.wipe.step {
-            Step::Freeing => {
-                let oldest = journal.ring.live().front().map_or(0, |it| it.seq);
-                planted!(turn, JournalWipedBeforeItIsFreed => journal.tail, else oldest)
-                    >= journal.wipe.first_kept
+        let oldest = journal.ring.live().front().map_or(0, |it| it.seq);
+        let is_due = match journal.wipe.horizon() {
+            Some(horizon) => {
+                planted!(turn, JournalWipedBeforeItIsFreed => journal.tail, else oldest) >= horizon
             }
-            Step::Paused(until) => until <= turn.now.mono,
-            Step::Idle | Step::Waiting(_) | Step::Writing => false,
+            None => journal.wipe.has_paused(turn.now.mono),
         };
         if !is_due || !self.may_wipe(turn.has_metadata()) {
             return;
         }
-        let Some(pages) = self.journal.wipe.take_marked() else {
-            self.journal.wipe.step = Step::Idle;
+        let Some(pages) = self.journal.wipe.next_write() else {
             return self.plan_wipe(turn);
         };
-        self.journal.wipe.step = Step::Writing;
         // The driver keeps the order of a file's changes, so a later block may take these pages at once.
         let request = DiskRequest::Write {
             file: self.journal.path.clone(),
@@ -75,7 +62,7 @@ impl Storage {
     }
 
     pub(in crate::storage) fn wiped(&mut self, turn: &mut Turn, result: DiskResult) {
-        self.journal.wipe.step = Step::Paused(turn.after_ms(PAUSE_MS));
+        self.journal.wipe.pause(turn.after_ms(PAUSE_MS));
         if let Err(error) = result {
             self.journal_failed(turn, DiskAction::Write, error);
         }

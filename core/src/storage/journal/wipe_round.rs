@@ -17,7 +17,7 @@ enum Page {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) enum Step {
+enum Step {
     #[default]
     Idle,
     /// The ring may overwrite the marked pages by itself until this time.
@@ -32,10 +32,10 @@ pub(super) enum Step {
 #[derive(Clone, Debug, Default)]
 pub struct Wipe {
     pages: Vec<Page>,
-    pub(super) has_written: bool,
-    pub(super) step: Step,
+    has_written: bool,
+    step: Step,
     /// No block from this one on has a marked page.
-    pub(super) first_kept: u64,
+    first_kept: u64,
     /// No page before this one is marked.
     cursor: usize,
 }
@@ -75,24 +75,40 @@ impl Wipe {
         }
     }
 
-    pub(super) fn begin_round(&mut self, due_at: Instant, first_kept: u64) {
-        let written = self.pages.iter_mut().filter(|it| **it == Page::Written);
-        written.for_each(|it| *it = Page::Marked);
-        self.has_written = false;
-        self.step = Step::Waiting(due_at);
-        self.first_kept = first_kept;
-        self.cursor = 0;
+    /// Begins a round that is due at `due_at`, or ends the wait of the present one.
+    pub(super) fn plan(&mut self, now: Instant, due_at: Instant, next_block: u64) {
+        match self.step {
+            Step::Idle if self.has_written => {
+                let written = self.pages.iter_mut().filter(|it| **it == Page::Written);
+                written.for_each(|it| *it = Page::Marked);
+                self.has_written = false;
+                self.step = Step::Waiting(due_at);
+                self.first_kept = next_block;
+                self.cursor = 0;
+            }
+            Step::Waiting(until) if until <= now => self.step = Step::Freeing,
+            _ => {}
+        }
     }
 
-    /// Takes the next adjacent marked pages.
-    pub(super) fn take_marked(&mut self) -> Option<Range<usize>> {
-        let first = self.cursor
-            + self.pages[self.cursor..]
-                .iter()
-                .position(|it| *it == Page::Marked)?;
+    /// Takes the next adjacent marked pages. Without any, the round ends.
+    pub(super) fn next_write(&mut self) -> Option<Range<usize>> {
+        self.step = Step::Idle;
+        let mut rest = self.pages[self.cursor..].iter();
+        let first = self.cursor + rest.position(|it| *it == Page::Marked)?;
         let later = self.pages[first..].iter().take(PAGES_PER_WRITE);
         self.cursor = first + later.take_while(|it| **it == Page::Marked).count();
         self.pages[first..self.cursor].fill(Page::Blank);
+        self.step = Step::Writing;
         Some(first..self.cursor)
+    }
+
+    pub(super) fn pause(&mut self, until: Instant) {
+        self.step = Step::Paused(until);
+    }
+
+    /// Whether the pause after a write is over.
+    pub(super) fn has_paused(&self, now: Instant) -> bool {
+        matches!(self.step, Step::Paused(until) if until <= now)
     }
 }
