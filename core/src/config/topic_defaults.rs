@@ -141,18 +141,21 @@ impl TopicDefaults {
             || self.of_variables.iter().any(sets_it)
     }
 
+    /// Returns the retention time in the finest unit that is set, as ms. -1 is for ever.
+    pub fn retention_ms(&self) -> Option<i64> {
+        let in_ms = |time: Option<i64>, unit: i64| time.map(|it| (it * unit).max(-1));
+        self.retention_ms
+            .or(in_ms(self.retention_minutes, 60_000))
+            .or(in_ms(self.retention_hours, 3_600_000))
+    }
+
     /// Returns the values to write into the metadata, by their config names there.
     pub fn cluster_configs(&self) -> Vec<(&'static str, String)> {
-        let in_ms = |time: Option<i64>, unit: i64| time.map(|it| (it * unit).max(-1));
-        let retention_ms = self
-            .retention_ms
-            .or(in_ms(self.retention_minutes, 60_000))
-            .or(in_ms(self.retention_hours, 3_600_000));
         let text = |number: Option<i64>| number.map(|it| it.to_string());
         let all = [
             ("log.cleanup.policy", self.cleanup_policy.map(String::from)),
             ("log.retention.bytes", text(self.retention_bytes)),
-            ("log.retention.ms", text(retention_ms)),
+            ("log.retention.ms", text(self.retention_ms())),
             ("log.segment.bytes", text(self.segment_bytes)),
             ("message.max.bytes", text(self.message_max_bytes)),
             ("min.insync.replicas", text(self.min_isr)),

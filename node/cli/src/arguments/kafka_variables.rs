@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_base::config::settings::BrokerSettings;
+use seedlog_base::config::units::plain;
+use seedlog_core::config::Settings;
 
 use super::error::ArgumentError;
 use super::kafka_cluster_configs::is_for_all_brokers;
@@ -22,6 +23,8 @@ const UNLISTED: [&str; 3] = [
 ];
 /// `dev` runs in the shell of an application, which may have such variables for its own client.
 const OF_APPLICATIONS: [&str; 3] = ["retention.", "sasl.", "ssl."];
+/// A consumer's config that differs from one of the broker by two letters, and is no typo.
+const FETCH_MIN: &str = "fetch.min.bytes";
 const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 
 /// The `KAFKA_*` variables of a process.
@@ -48,17 +51,21 @@ fn is_of_broker(key: &str) -> bool {
         || settings().contains(&key)
         || UNLISTED.contains(&key)
         || key.starts_with("listener.name.")
-        // A consumer's config that resembles a broker's.
-        || (meant_key(key).is_some() && key != "fetch.min.bytes")
+        || (meant_key(key).is_some() && key != FETCH_MIN)
+}
+
+/// The settings that these keys make of one name. An invalid value is reported later, with its origin.
+fn settings_with(keys: &[(&str, &str)], name: &str) -> Option<Settings> {
+    let (_, value) = keys.iter().rfind(|it| it.0 == name)?;
+    Settings::DEFAULT.with(name, &plain(name, value)).ok()
 }
 
 /// The index in `RETENTION` of the key that counts among these, and its value in milliseconds.
 fn log_retention(keys: &[(&str, &str)]) -> Option<(usize, u64)> {
-    let find = |name: &str| keys.iter().rfind(|it| it.0 == name);
-    let unit = RETENTION.iter().position(|it| find(it).is_some())?;
-    let value: i64 = find(RETENTION[unit])?.1.parse().ok()?;
-    let count = u64::try_from(value).unwrap_or(u64::MAX);
-    Some((unit, count.saturating_mul([1, 60_000, 3_600_000][unit])))
+    RETENTION.iter().enumerate().find_map(|(unit, name)| {
+        let ms = settings_with(keys, name)?.topic_defaults.retention_ms()?;
+        Some((unit, u64::try_from(ms).unwrap_or(u64::MAX)))
+    })
 }
 
 impl KafkaVariables {
@@ -94,54 +101,30 @@ impl KafkaVariables {
 
     /// Refuses a variable that would delete data sooner than the keys and values of the file lead one to expect.
     pub fn check(&self, file: &[(&str, &str)]) -> Result<(), ArgumentError> {
-        self.check_log_retention(file)?;
-        self.check_offsets_retention(file)
-    }
-
-    /// In Kafka the finer unit wins wherever it is set, while a variable overrides a file here.
-    fn check_log_retention(&self, file: &[(&str, &str)]) -> Result<(), ArgumentError> {
-        let own: Vec<_> = (self.properties.iter())
-            .map(|it| (&it.key[..], &it.value[..]))
-            .collect();
-        match log_retention(&own).zip(log_retention(file)) {
-            Some(((unit, own), (finer, other))) if finer < unit && own < other => {
-                let why = format!(
-                    "the file's {} keeps records for longer, and wins in Kafka; remove one of the two",
-                    RETENTION[finer]
-                );
-                Err(ArgumentError::invalid(&self.names[RETENTION[unit]], why))
-            }
-            _ => Ok(()),
+        let own = Vec::from_iter(self.properties.iter().map(|it| (&*it.key, &*it.value)));
+        // In Kafka the finer unit wins wherever it is set, while a variable overrides a file here.
+        if let Some(((unit, own), (finer, other))) = log_retention(&own).zip(log_retention(file))
+            && finer < unit
+            && own < other
+        {
+            let why = format!(
+                "the file's {} keeps records for longer, and wins in Kafka; remove one of the two",
+                RETENTION[finer]
+            );
+            return Err(ArgumentError::invalid(&self.names[RETENTION[unit]], why));
         }
-    }
-
-    /// Older builds have ignored the variable. The metadata shows that for the retention of records, but not for this one.
-    fn check_offsets_retention(&self, file: &[(&str, &str)]) -> Result<(), ArgumentError> {
-        let Some(own) = self
-            .properties
-            .iter()
-            .find(|it| it.key == OFFSETS_RETENTION)
-        else {
-            return Ok(());
-        };
-        let mut all = BrokerSettings::list().into_iter();
-        let default = all.find(|it| it.0 == OFFSETS_RETENTION).map(|it| it.1);
-        let of_file = file
-            .iter()
-            .find(|it| it.0 == OFFSETS_RETENTION)
-            .map(|it| it.1);
-        let minutes = |text: &str| text.parse::<u64>().ok();
-        let other = of_file.or(default.as_deref()).and_then(minutes);
-        match minutes(&own.value).zip(other) {
-            Some((own, other)) if own < other => Err(ArgumentError::invalid(
-                &self.names[OFFSETS_RETENTION],
-                format!(
-                    "this would delete committed offsets after {own} minutes instead of {other}; if you want that, \
-                     rename the variable to SEEDLOG_OFFSETS_RETENTION_MINUTES"
-                ),
-            )),
-            _ => Ok(()),
+        // The metadata does not hold this retention, so nothing shows whether the cluster has run with the shorter one.
+        let minutes =
+            |keys| Some(settings_with(keys, OFFSETS_RETENTION)?.offsets_retention_minutes);
+        let other = minutes(file).unwrap_or(Settings::DEFAULT.offsets_retention_minutes);
+        if let Some(own) = minutes(&own).filter(|it| *it < other) {
+            let why = format!(
+                "this would delete committed offsets after {own} minutes instead of {other}; if you want that, \
+                 rename the variable to SEEDLOG_OFFSETS_RETENTION_MINUTES"
+            );
+            return Err(ArgumentError::invalid(&self.names[OFFSETS_RETENTION], why));
         }
+        Ok(())
     }
 }
 
