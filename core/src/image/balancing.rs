@@ -19,7 +19,8 @@ pub const REBALANCE_RATE: &str = "replica.rebalance.throttled.rate";
 
 /// The default of [`REBALANCE_DELAY_MS`]. It is longer than the reboot of a host.
 pub const REBALANCE_DELAY_MS_DEFAULT: u64 = 15 * 60_000;
-/// The default of [`REBALANCE_RATE`], during a decommissioning, with [`AUTO_REBALANCE`] and for a topic that grows. Otherwise there is none.
+/// The default of [`REBALANCE_RATE`], during a decommissioning, with [`AUTO_REBALANCE`] and for a topic that grows.
+/// Otherwise there is none.
 pub const REBALANCE_RATE_DEFAULT: u64 = 100 << 20;
 
 /// The name of a pseudo broker resource whose configs list the removed data directories, as node id and directory id.

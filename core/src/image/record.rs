@@ -118,7 +118,7 @@ schema! {
         configs: Vec<ConfigEntry>;
         /// Whether the topic was created without a replication factor, where no setting gave one.
         has_default_factor: bool, since(2);
-        /// Whether an operator has chosen fewer than three replicas since, although the cluster could hold three.
+        /// Whether an operator has chosen fewer than three replicas since, and the cluster has had three brokers ever since.
         is_shrunk: bool, since(2);
     }
 

@@ -509,6 +509,10 @@ impl Image {
                     self.brokers.remove(&record.node);
                     let name = record.node.0.to_string();
                     self.set_configs(&ConfigsRecord::of_broker(&name, Vec::new()));
+                    // The operator had to take replicas away to remove this node, so that was no choice for later.
+                    if self.members.values().filter(|it| it.is_broker).count() < DEFAULT_REPLICAS {
+                        (self.topics.values_mut()).for_each(|it| it.record.is_shrunk = false);
+                    }
                 }
                 Record::Credential(_)
                 | Record::RemoveCredential(_)

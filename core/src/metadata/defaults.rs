@@ -22,7 +22,7 @@ use crate::ids::NodeId;
 use crate::image::Image;
 use crate::image::record::{ConfigEntry, ConfigsRecord, LEVEL, LevelRecord, Record, value_of};
 
-// These are pseudo broker resources. Builds of every feature level keep the first three without acting on them.
+// These are pseudo broker resources. Older builds keep the first three without acting on them.
 /// The latest value of each config in any node's settings. A config of the cluster that differs came from a request.
 const STATED: &str = "settings";
 /// The configs of [`STATED`] that a request has set. They override the settings even while both have the same value.

@@ -67,6 +67,8 @@ pub struct Status {
     pub cannot_proxy: AtomicBool,
     /// Another broker is unfenced.
     pub has_other_brokers: AtomicBool,
+    /// The cluster has not taken this node's settings.
+    pub has_pending_settings: AtomicBool,
 }
 
 impl Status {

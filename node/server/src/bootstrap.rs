@@ -1,5 +1,6 @@
 //! Creates the cluster's first superuser before the listeners open.
 
+use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::AuthorizerMode;
 use seedlog_core::sasl::{ITERATIONS, ScramHash};
 use seedlog_handle::event::{Event, Query};
+use seedlog_handle::status::Status;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::Level;
@@ -128,9 +130,10 @@ fn create(user: &BootstrapUser, shards: &[Shard]) -> Result<Line, ServerError> {
 pub async fn run(
     user: Option<BootstrapUser>,
     shards: Vec<Shard>,
+    status: Arc<Status>,
     label: Option<NodeId>,
 ) -> Result<Option<AuthorizerMode>, ServerError> {
-    crate::cluster_configs::run(shards.clone(), label).await?;
+    crate::cluster_configs::run(shards.clone(), status, label).await?;
     let first = shards[0].clone();
     if let Some(user) = user {
         let (done, outcome) = oneshot::channel();

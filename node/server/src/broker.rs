@@ -434,7 +434,8 @@ impl Shards {
                         data_dir.check_present(&mut watched, self.wanted)?;
                         reserve_checkpoints(&data_dir.path, options.journal_bytes.max);
                         let shards = self.senders[..wanted].to_vec();
-                        bootstrap.spawn_local(bootstrap::run(options.bootstrap_user.clone(), shards, options.label()));
+                        let status = self.handle.status.clone();
+                        bootstrap.spawn_local(bootstrap::run(options.bootstrap_user.clone(), shards, status, options.label()));
                     }
                 },
                 Some(Ok(outcome)) = bootstrap.join_next(), if stopping.is_none() => {

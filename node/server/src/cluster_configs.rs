@@ -1,5 +1,7 @@
 //! Has the controller take this node's settings for the whole cluster, before the listeners open.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
@@ -9,6 +11,7 @@ use seedlog_core::api::{Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_handle::event::{Event, Query};
+use seedlog_handle::status::Status;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::Level;
@@ -58,7 +61,7 @@ fn submit(shards: &[Shard]) -> Result<Option<String>, ServerError> {
 }
 
 /// Goes on beside a node that serves. A rolling upgrade or a full disk of the controller must not hold up its start.
-fn retry(shards: &[Shard], why: &str, label: Option<NodeId>) {
+fn retry(shards: &[Shard], status: &Status, why: &str, label: Option<NodeId>) {
     let log = |level, text: String| Line::event(level, "cluster_configs", text).of(label).log();
     let text = format!("the cluster has not taken this node's settings yet: {why}; retrying");
     log(Level::WARN, text);
@@ -67,6 +70,7 @@ fn retry(shards: &[Shard], why: &str, label: Option<NodeId>) {
         match submit(shards) {
             Ok(Some(_)) => {}
             Ok(None) => {
+                status.has_pending_settings.store(false, Relaxed);
                 return log(
                     Level::INFO,
                     "the cluster has taken this node's settings".into(),
@@ -79,12 +83,17 @@ fn retry(shards: &[Shard], why: &str, label: Option<NodeId>) {
 }
 
 /// Completes once these data shards have applied the settings, or the controller has declined them for now.
-pub async fn run(shards: Vec<Shard>, label: Option<NodeId>) -> Result<(), ServerError> {
+pub async fn run(
+    shards: Vec<Shard>,
+    status: Arc<Status>,
+    label: Option<NodeId>,
+) -> Result<(), ServerError> {
     let (done, outcome) = oneshot::channel();
     let work = move || match submit(&shards) {
         Ok(Some(why)) => {
+            status.has_pending_settings.store(true, Relaxed);
             let _ = done.send(Ok(()));
-            retry(&shards, &why, label);
+            retry(&shards, &status, &why, label);
         }
         // The shards report why they have ended.
         Ok(None) | Err(ServerError::ShardsGone) => drop(done.send(Ok(()))),

@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 
 use seedlog_core::image::LEVEL;
 
-use crate::cluster::{address, consumed, produce};
+use crate::cluster::{address, consumed, logged, produce};
+use crate::metrics::{get, value};
 use crate::operate::wait_for_output;
 use crate::process::*;
 
@@ -73,13 +74,14 @@ fn internal_topics_and_those_that_named_no_factor_grow_to_three_replicas() {
     assert_eq!(run("cluster health --strict"), "healthy\n");
     let status = run("cluster status");
     let cluster = status.split_whitespace().nth(1).expect("an id");
-    let others = [1, 2].map(|id| {
+    let join = |id: usize| {
         let joins = format!(
             " --node-id {id} --peer-listen {} --voters 0@{peer} --cluster-id {cluster} --data {id} --format-if-empty",
             address(7584 + id)
         );
         started(&mut start_in(&cwd, &joins))
-    });
+    };
+    let others = [1, 2].map(join);
     // The number of in-sync replicas of each partition.
     let in_sync = |topic: &str| {
         let described = run(&format!("topic describe {topic}"));
@@ -94,13 +96,45 @@ fn internal_topics_and_those_that_named_no_factor_grow_to_three_replicas() {
     run("cluster reassign shrunk --replication-factor 1 --wait");
     let health = run("cluster health --strict");
     assert!(
-        health.contains("adds more (2): chosen, shrunk\n"),
+        health.contains("adds more (2): chosen, shrunk\n") && health.contains("has one voter"),
         "{health}"
     );
     run("cluster reassign t --replicas 1,2 --wait");
     assert_eq!(consumed(&others[0], ""), Vec::from_iter(0..20));
+    // A cluster that shrinks to two brokers grows again.
+    run("cluster reassign --all --without 2 --replication-factor 2 --wait");
+    run("cluster decommission 2");
+    let third = join(3);
+    until(|| in_sync("__consumer_offsets"), |it| it == "33");
     run("cluster downgrade --to 9");
-    drop((first, others));
+    drop((first, others, third));
+    fs::remove_dir_all(&cwd).expect("removed");
+}
+
+#[test]
+fn a_metric_shows_a_setting_that_the_controller_cannot_take_yet() {
+    let cwd = scratch_dir("pending");
+    let peer = address(7590);
+    let start = |more: &str| started(&mut start_in(&cwd, &format!(" --peer-listen {peer}{more}")));
+    let mut first = start(" --journal-max-bytes 16MiB");
+    let status = client(&first, &words("cluster status"));
+    let cluster = status.split_whitespace().nth(1).expect("an id");
+    let joins = format!(
+        " --node-id 1 --peer-listen {} --voters 0@{peer} --cluster-id {cluster} --data second --format-if-empty \
+         --metrics-port 0 --config message.max.bytes=4MiB",
+        address(7591)
+    );
+    let mut second = started(&mut start_in(&cwd, &joins));
+    let metrics = logged(&mut second.process, "metrics are at http://").replace("/metrics", "");
+    let page = || get(&metrics, "/metrics");
+    assert_eq!(value(&page(), "seedlog_broker_pending_settings"), 1.0);
+    stop(&mut first, "-KILL");
+    let first = start("");
+    until(page, |it| {
+        value(it, "seedlog_broker_pending_settings") == 0.0
+    });
+    wait_for_output(&first, "cluster config get message.max.bytes", "4194304");
+    drop((first, second));
     fs::remove_dir_all(&cwd).expect("removed");
 }
 

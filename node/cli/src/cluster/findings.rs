@@ -156,6 +156,10 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
     let all = cluster::partitions(client)?;
     found.extend(of_partitions(&troubles(client, &all, &targets)?, &full));
     found.extend(one_replica(&all, brokers.len()));
+    if quorum.voters.len() == 1 && brokers.len() >= DEFAULT_REPLICAS {
+        let message = "the metadata has one voter; `seedlog cluster add-voter NODE` adds another";
+        found.push(Finding::new(Kind::OneReplica, message.to_string()));
+    }
     let lagging = if found.iter().any(|it| it.kind == Kind::NoController) {
         Err(NO_CONTROLLER.into())
     } else {

@@ -226,6 +226,11 @@ impl Scrape {
             i64::from(status.is_disk_full()),
         )?;
         page.gauge(
+            "seedlog_broker_pending_settings",
+            "1 while the cluster has not taken this node's settings for all brokers",
+            i64::from(status.has_pending_settings.load(Relaxed)),
+        )?;
+        page.gauge(
             "seedlog_broker_unresponsive_shards",
             "Shards that did not report in time for this scrape",
             self.silent_shards,
