@@ -65,7 +65,7 @@ fn a_user_gets_what_the_acls_allow_and_advice_for_the_rest() {
         broker,
         &format!("consume t -g other --accept-loss {al}"),
         1,
-        "--group GROUP",
+        "--group GROUP --operation read` (or describe, delete, describe-configs",
     );
     // A worker that may not read the delivery limit cannot tell which attempt is the last.
     run(

@@ -9,6 +9,8 @@ use crate::operate::{run, wait_for_output};
 use crate::process::*;
 use crate::security::Site;
 
+const SHORT_SESSIONS: &str = "--config group.consumer.min.session.timeout.ms=3000 --config group.consumer.session.timeout.ms=3000";
+
 /// Starts a broker whose topic `t` has the records 0 to 4.
 fn with_records(site: &Site, flags: &str) -> Broker {
     let mut command = dev_for_groups(&site.0.join("data"));
@@ -71,22 +73,36 @@ fn a_group_commits_what_has_succeeded_and_stops_at_a_failure() {
 }
 
 #[test]
-fn a_member_that_dies_has_committed_each_earlier_record() {
+fn a_member_that_dies_has_committed_each_earlier_record_and_the_next_run_takes_the_rest() {
     let site = Site::new("exec-killed");
-    let broker = with_records(&site, "");
+    let broker = with_records(&site, SHORT_SESSIONS);
     let script = "[ $JOB_OFFSET != 3 ] || kill -KILL $PPID";
     output_of(consumer(&site, &broker, "--group g").args(["--exec", script]));
-    let described = run(&broker, "group describe g");
-    assert!(described.contains("committed=3"), "{described}");
+    let rest = output_of(&mut consumer(&site, &broker, "--group g --until-end"));
+    assert!(
+        rest.status.success() && rest.stdout == b"3\n4\n",
+        "{rest:?}"
+    );
+}
+
+#[test]
+fn a_command_runs_although_nobody_reads_the_output() {
+    let site = Site::new("exec-closed");
+    let broker = with_records(&site, "");
+    for flags in ["--group g --until-end", "--queue q --until-end"] {
+        let (_, output) = std::io::pipe().expect("a pipe");
+        let mut command = consumer(&site, &broker, flags);
+        command.args(["--exec", "cat >> handled"]).stdout(output);
+        assert!(ended(command.spawn().expect("run")).status.success());
+    }
+    let handled = fs::read_to_string(site.0.join("handled")).expect("written");
+    assert_eq!(handled, "0\n1\n2\n3\n4\n".repeat(2));
 }
 
 #[test]
 fn a_long_command_keeps_its_partition_and_a_rebalance_repeats_no_record() {
     let site = Site::new("exec-long");
-    let broker = with_records(
-        &site,
-        "--config group.consumer.min.session.timeout.ms=3000 --config group.consumer.session.timeout.ms=3000",
-    );
+    let broker = with_records(&site, SHORT_SESSIONS);
     run(&broker, "topic alter t --partitions 2");
     client_with(&broker, &words("produce t -p 1"), b"5\n6\n7\n8\n9\n");
     let member = |group: &str, script: &str| {
@@ -127,4 +143,24 @@ fn a_worker_that_has_given_a_job_up_exits_with_1() {
     let error = failed(&given_up);
     assert!(error.contains("gave up job t/0 at offset 1"), "{error}");
     assert_eq!(given_up.stdout, b"0\n2\n3\n4\n");
+}
+
+#[test]
+fn a_resend_replaces_no_later_value_of_a_compacted_key() {
+    let site = Site::new("exec-compacted");
+    let broker = started(&mut dev_for_groups(&site.0.join("data")));
+    run(&broker, "topic create t --config cleanup.policy=compact");
+    run(&broker, "group config q share.delivery.count.limit=1");
+    let produce = |lines: &[u8]| client_with(&broker, &words("produce t -f json"), lines);
+    produce(b"{\"key\":\"ann\",\"value\":\"a\"}\n{\"key\":\"bo\",\"value\":\"b\"}\n");
+    output_of(consumer(&site, &broker, "--queue q --until-end").args(["--exec", "false"]));
+    wait_for_output(&broker, "group describe q", "start=2 open=0");
+    produce(b"{\"key\":\"ann\",\"value\":null}\n");
+    let mut resend = seedlog();
+    resend.args(words("group resend q --execute -b"));
+    let out = output_of(resend.arg(&broker.address));
+    assert!(refused(&out).contains("a later record"), "{out:?}");
+    assert_eq!(run(&broker, "consume t --from 3 --until-end"), "b\n");
+    run(&broker, "group resend q --execute --force");
+    assert_eq!(run(&broker, "consume t --from 3 --until-end"), "b\na\n");
 }

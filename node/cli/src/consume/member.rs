@@ -100,13 +100,17 @@ impl GroupMember {
         Ok(())
     }
 
-    /// Whether the member has its whole target assignment.
+    /// Whether every member has its whole target assignment. A dead one stays behind until its session ends, and
+    /// its partitions may then come to this member.
     pub fn is_settled(&self, client: &mut Client) -> Result<bool, ClientError> {
         let group = groups::describe_one(client, &self.consumer.group, false)?;
         let joined = self.consumer.member.as_ref().filter(|it| it.epoch > 0);
         let mut members = group.iter().flat_map(|it| &it.members);
-        let me = joined.and_then(|me| members.find(|it| it.id == me.id));
-        Ok(me.is_some_and(|me| !me.is_behind && me.owned.len() == self.consumer.positions.len()))
+        let me = joined.and_then(|me| members.clone().find(|it| it.id == me.id));
+        Ok(
+            me.is_some_and(|me| me.owned.len() == self.consumer.positions.len())
+                && members.all(|it| !it.is_behind),
+        )
     }
 
     /// Commits and leaves the group, so that the others need not wait for the session timeout.

@@ -19,7 +19,7 @@ pub struct Resend {
     #[arg(long)]
     execute: bool,
     /// Also send the letters that cannot be verified, such as a copy whose record is no longer in its topic. Whoever may
-    /// write to the dead letter topic could have forged them.
+    /// write to the dead letter topic could have forged them. Also replace a later value of a compacted key.
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -19,6 +19,7 @@ use super::transport::{
 };
 use crate::error::ClientError;
 use crate::response;
+use crate::topics::{configs_in, configs_request};
 
 /// The most bytes of a batch, apart from its first record.
 const BATCH_BYTES: usize = 16 << 10;
@@ -35,6 +36,8 @@ const NOT_DELIVERED: &str = "they point to records that the group has not been d
 const NO_TOPIC: &str = "they point into a topic that does not exist; --force passes them for good";
 const OTHER_TOPIC: &str =
     "they point into another topic of the same name; --force sends the records at their offsets";
+
+const SUPERSEDED: &str = "a later record has the same key, and compaction would replace it with the job; --force sends it";
 
 /// Jobs of one partition, each with its fate once that is known.
 type Jobs = [(Job, Option<Fate>)];
@@ -106,9 +109,51 @@ async fn read_originals(
     Ok(())
 }
 
+/// Whether the topic is compacted, or the user may not know.
+async fn may_compact(transport: &mut impl Transport, topic: &str) -> Result<bool, ClientError> {
+    let request = Request::DescribeConfigs(configs_request(RESOURCE_TOPIC, topic));
+    let subject = format!("configs of {topic}");
+    let configs = match call(transport, Destination::Any, request, &subject).await {
+        Err(error) if error.code() == ErrorCode::TopicAuthorizationFailed => return Ok(true),
+        other => configs_in(other?, topic)?,
+    };
+    let policy = configs.into_iter().find(|it| it.name == "cleanup.policy");
+    Ok(policy
+        .and_then(|it| it.value)
+        .is_none_or(|it| it.contains("compact")))
+}
+
+/// Lets each job wait that would bring back an old value of its key, or a deleted key.
+async fn find_superseded(
+    transport: &mut impl Transport,
+    partition: &TopicPartition,
+    jobs: &mut Jobs,
+) -> Result<(), ClientError> {
+    let keyed = Vec::from_iter(undecided(jobs).filter(|(job, _)| job.record.key.is_some()));
+    let Some(first) = keyed.iter().map(|(job, _)| job.origin.offset).min() else {
+        return Ok(());
+    };
+    if !may_compact(transport, &partition.topic).await? {
+        return Ok(());
+    }
+    let keys = keyed.iter().map(|(job, _)| (job.record.key.clone(), first));
+    let mut latest = BTreeMap::from_iter(keys);
+    let end = list_offset(transport, partition, LATEST).await?.offset;
+    read(transport, partition, first..end, |record| {
+        (latest.entry(record.key)).and_modify(|it| *it = record.offset);
+    })
+    .await?;
+    for (job, fate) in keyed {
+        if latest[&job.record.key] > job.origin.offset {
+            *fate = Some(Fate::Waits(SUPERSEDED.into()));
+        }
+    }
+    Ok(())
+}
+
 #[derive(Default)]
 pub struct Sender {
-    /// Whether jobs go back although their record is gone, or differs.
+    /// Whether jobs go back although their record is gone, differs, or is superseded.
     pub is_forced: bool,
     /// The first offset that the group has never been delivered, by partition. `None` if nobody can forge a letter.
     pub delivered: Option<Offsets>,
@@ -178,6 +223,9 @@ impl Sender {
             self.verify_pointers(partition, &topic.id.to_base64(), jobs);
         }
         read_originals(transport, partition, jobs, self.is_forced).await?;
+        if !self.is_forced {
+            find_superseded(transport, partition, jobs).await?;
+        }
         // After a refusal, each job goes alone, so that only the refused ones wait.
         let mut bytes_max = BATCH_BYTES;
         loop {
