@@ -25,9 +25,7 @@ use crate::scratch;
 use crate::story::BROKERS;
 
 /// The settings that make groups react quickly, and a new cluster start quickly. `--config` overrides each.
-const SETTINGS: [&str; 9] = [
-    // The records of a feed may have old timestamps.
-    "log.retention.ms=-1",
+const SETTINGS: [&str; 8] = [
     "group.initial.rebalance.delay.ms=0",
     "group.min.session.timeout.ms=1000",
     "group.consumer.session.timeout.ms=6000",

@@ -60,7 +60,7 @@ impl Feeder {
             },
             // The file is the topic's only source, and the topic lives for one run.
             "--keep-partitions",
-            "--allow=falling-offsets,several-topics,early-timestamps,old-records,new-timestamps",
+            "--allow=falling-offsets,several-topics,early-timestamps,new-timestamps",
             "-b",
             &admin.0.join(","),
             "--",

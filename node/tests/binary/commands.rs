@@ -55,11 +55,7 @@ fn consume_starts_at_the_given_position() {
     let data = scratch_dir("from");
     let broker = start(&data);
     let old = b"{\"value\": \"old\", \"timestamp\": 1000}\n{\"value\": \"new\"}\n";
-    client_with(
-        &broker,
-        &words("produce times -o json --allow old-records"),
-        old,
-    );
+    client_with(&broker, &words("produce times -o json"), old);
     for (from, found) in [
         ("start", "old\nnew\n"),
         ("0", "old\nnew\n"),

@@ -283,7 +283,7 @@ fn exported_records_come_back_unchanged_through_produce() {
     assert!(exported(&data, &to_files).0.is_empty());
     for (topic, wanted) in topics.into_iter().zip(wanted) {
         let lines = fs::read(files.join(format!("{topic}.jsonl"))).expect("a file");
-        let flags = "-o json --keep-partitions --allow old-records,new-timestamps";
+        let flags = "-o json --keep-partitions --allow new-timestamps";
         client_with(&new, &words(&format!("produce {topic} {flags}")), &lines);
         assert_eq!(consumed(&new, topic), wanted);
     }

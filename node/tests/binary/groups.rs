@@ -55,7 +55,7 @@ fn a_group_goes_on_where_it_has_stopped_or_is_reset_to() {
     let lines = (0..4).map(|n| format!("{{\"value\": \"{n}\", \"timestamp\": {}}}\n", n * 1000));
     client_with(
         &broker,
-        &words("produce t -o json --allow old-records"),
+        &words("produce t -o json"),
         String::from_iter(lines).as_bytes(),
     );
     let read = || run(&broker, "consume t --group g --until-end");

@@ -23,7 +23,7 @@ pub enum Doubt {
     SeveralTopics,
     /// A timestamp looks like seconds. It counts as ms, and so lies in 1970.
     EarlyTimestamps,
-    /// A record is older than the topic's retention.ms.
+    /// A record is older than the topic's retention.ms, and the broker is not Seedlog.
     OldRecords,
     /// The topic replaces the timestamps of the lines.
     NewTimestamps,

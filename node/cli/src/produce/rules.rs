@@ -9,6 +9,7 @@ use seedlog_client::routing::Client;
 use seedlog_client::topics::{describe_topic, is_denied, topic_configs};
 use seedlog_core::api::AclOperation;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::image::FEATURE;
 use seedlog_net::proxy::size_bound;
 use seedlog_net::records;
 
@@ -25,7 +26,7 @@ pub struct Rules {
     /// How many partitions the topic has.
     pub partitions: u32,
     is_compacted: bool,
-    /// The age at which retention deletes a record, in ms.
+    /// The age in ms from which retention deletes a new record at once. Seedlog has none, as it counts from the append.
     pub retention_ms: Option<i64>,
     /// Whether the broker replaces each timestamp with its own.
     pub has_append_time: bool,
@@ -63,7 +64,9 @@ impl Rules {
             partitions,
             is_compacted: text("cleanup.policy").is_some_and(|it| it.contains("compact")),
             retention_ms: Some(bound("retention.ms")).filter(|it| {
-                *it >= 0 && text("cleanup.policy").is_some_and(|it| it.contains("delete"))
+                *it >= 0
+                    && text("cleanup.policy").is_some_and(|it| it.contains("delete"))
+                    && client.level_of(FEATURE).is_none()
             }),
             has_append_time: text("message.timestamp.type") == Some("LogAppendTime"),
             batch_bytes_max: usize::try_from(bound("max.message.bytes")).unwrap_or(usize::MAX),
@@ -113,5 +116,31 @@ impl Rules {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::doubts::{Doubt, Doubts};
+    use super::*;
+
+    #[test]
+    fn a_record_that_retention_would_delete_at_once_needs_a_flag() {
+        let rules = Rules {
+            topic: "t".into(),
+            partitions: 1,
+            is_compacted: false,
+            retention_ms: Some(10),
+            has_append_time: false,
+            batch_bytes_max: usize::MAX,
+            lead: i64::MIN..=i64::MAX,
+        };
+        let parsed = crate::record_json::parse(br#"{"timestamp": 5}"#, [false; 2]).expect("JSON");
+        let is_sent = |allowed, now| {
+            Doubts::new(allowed)
+                .check_timestamp(&parsed, &rules, now)
+                .is_ok()
+        };
+        assert!(is_sent(&[], 15) && !is_sent(&[], 16) && is_sent(&[Doubt::OldRecords], 16));
     }
 }

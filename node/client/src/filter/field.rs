@@ -22,6 +22,8 @@ const DEPTH_MAX: usize = 32;
 pub enum Source {
     Key,
     Value,
+    /// The value, in a comparison such as `timestamp > 5` that may be meant for the record itself.
+    Ambiguous,
     Header(String),
 }
 
@@ -163,10 +165,31 @@ impl Comparison {
         walk.passes(text.trim_start_matches('\u{feff}'))
     }
 
+    /// Fails if the value lacks the field.
+    fn check_field(&self, record: &Borrowed, zone: &Zone) -> Result<(), Untestable> {
+        let exists = Comparison {
+            source: Source::Value,
+            path: self.path.clone(),
+            test: Test::Contains(Text::new("")),
+        };
+        if exists.matches(record, zone)? {
+            return Ok(());
+        }
+        let name = &self.path[0];
+        Err(Untestable::Incomparable(format!(
+            "its value has no field {name}, and a filter does not see the record's own {name}; choose that with the \
+             position and the partition of the read, or write value.{name}"
+        )))
+    }
+
     pub fn matches(&self, record: &Borrowed, zone: &Zone) -> Verdict {
         let (bytes, part) = match &self.source {
             Source::Key => (record.key, KEY),
             Source::Value => (record.value, VALUE),
+            Source::Ambiguous => {
+                self.check_field(record, zone)?;
+                (record.value, VALUE)
+            }
             Source::Header(wanted) => {
                 return any(&record.headers, |(name, value)| {
                     Ok(*name == wanted.as_bytes() && self.passes(*value, zone)?)

@@ -8,6 +8,9 @@ use super::quotes::unquoted;
 use super::shape::{self, Shape};
 use super::text::Text;
 
+/// What `consume` prints of a record beside its key, its value and its headers.
+const OF_RECORDS: [&str; 3] = ["offset", "partition", "timestamp"];
+
 /// A parsed part of a filter.
 pub enum Term {
     /// Words that may have been pasted from a record.
@@ -76,7 +79,11 @@ fn comparison(shape: Shape) -> Expression {
             text,
         }),
     };
-    let source = named.unwrap_or(Source::Value);
+    let is_ambiguous = OF_RECORDS.contains(&field) && (shape.is_spaced || shape.is_ordering());
+    let source = match named {
+        None if is_ambiguous => Source::Ambiguous,
+        named => named.unwrap_or(Source::Value),
+    };
     Expression::Comparison(Comparison { source, path, test })
 }
 

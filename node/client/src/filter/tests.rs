@@ -405,6 +405,18 @@ fn a_field_that_cannot_be_compared_is_refused_with_the_cause() {
 }
 
 #[test]
+fn a_comparison_that_may_mean_the_record_itself_needs_that_field_in_the_value() {
+    for filter in ["timestamp > 2026-12-19", "offset>=3", "not partition = 0"] {
+        let error = verdict_on(filter, "1").expect_err(filter);
+        assert!(error.contains("the record's own"), "{filter}: {error}");
+    }
+    assert_eq!(verdict_on("value.offset > 3", "1"), Ok(false));
+    assert!(!matches("offset=3", b"GET /?offset=4"));
+    assert!(!matches("offset > 3", br#"{"offset": null}"#));
+    assert!(matches("offset > 3", br#"{"offset": 4}"#));
+}
+
+#[test]
 fn outside_utc_a_timestamp_is_compared_only_with_a_time_that_has_a_zone() {
     let in_tokyo = |filter: &str, value: &[u8]| {
         let zone = Zone::ahead_of_utc(9 * 60).expect("an offset");
