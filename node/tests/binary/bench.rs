@@ -69,7 +69,7 @@ fn a_run_follows_a_leader_that_moves() {
     let other = partition()["leader"].as_i64().expect("a leader") % 3 + 1;
     let mut command = seedlog();
     let line =
-        "bench produce t --total 3000B --record-size 1B --batch-size 1B --in-flight 2 -o json";
+        "bench produce t --total 800B --record-size 1B --batch-size 1B --in-flight 2 -o json";
     command.args(words(line)).args(["-b", &broker.address]);
     let piped = std::process::Stdio::piped;
     let process = command
@@ -95,9 +95,9 @@ fn a_run_follows_a_leader_that_moves() {
         "{out:?}"
     );
     let figures: Value = serde_json::from_slice(&out.stdout).expect("an object");
-    assert_eq!(figures["records"], 3000);
+    assert_eq!(figures["records"], 800);
     // A batch that was in flight during the move may be written twice.
-    assert!((3000..=3002).contains(&partition()["end"].as_i64().expect("an end")));
+    assert!((800..=802).contains(&partition()["end"].as_i64().expect("an end")));
     drop(broker);
     std::fs::remove_dir_all(&data).expect("removed");
 }

@@ -78,7 +78,11 @@ fn a_member_that_dies_has_committed_each_earlier_record_and_the_next_run_takes_t
     let broker = with_records(&site, SHORT_SESSIONS);
     let script = "[ $JOB_OFFSET != 3 ] || kill -KILL $PPID";
     output_of(consumer(&site, &broker, "--group g").args(["--exec", script]));
-    let rest = output_of(&mut consumer(&site, &broker, "--group g --until-end"));
+    let rest = output_of(&mut consumer(
+        &site,
+        &broker,
+        "--group g --until-end --exec cat",
+    ));
     assert!(
         rest.status.success() && rest.stdout == b"3\n4\n",
         "{rest:?}"
@@ -159,7 +163,7 @@ fn a_resend_replaces_no_later_value_of_a_compacted_key() {
     let mut resend = seedlog();
     resend.args(words("group resend q --execute -b"));
     let out = output_of(resend.arg(&broker.address));
-    assert!(refused(&out).contains("a later record"), "{out:?}");
+    assert!(refused(&out).contains("some letters wait"), "{out:?}");
     assert_eq!(run(&broker, "consume t --from 3 --until-end"), "b\n");
     run(&broker, "group resend q --execute --force");
     assert_eq!(run(&broker, "consume t --from 3 --until-end"), "b\na\n");

@@ -87,13 +87,14 @@ fn piped(mut command: Command) -> (String, std::process::ExitStatus) {
 fn session(name: &str, run: fn(Command) -> (String, std::process::ExitStatus)) -> String {
     let golden = format!("{}/tests/binary/{name}.txt", env!("CARGO_MANIFEST_DIR"));
     let here = scratch_dir(name);
-    let (broker, mut output) = (
+    let (mut broker, mut output) = (
         started(&mut dev_for_groups(&here.join("data"))),
         String::new(),
     );
     let addresses = addresses(&broker);
     let text = std::fs::read_to_string(&golden).expect("it is there");
     for line in text.lines().filter_map(|it| it.strip_prefix("$ ")) {
+        broker.extend_life();
         // `timeout` kills everything that the line has started, which would otherwise keep the output open.
         let mut shell = Command::new("timeout");
         shell

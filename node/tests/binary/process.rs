@@ -51,6 +51,13 @@ pub struct Broker {
     _watched: Watchdog,
 }
 
+impl Broker {
+    /// Begins its [`PROCESS_TIMEOUT`] anew, for a test whose steps have their own bounds.
+    pub fn extend_life(&mut self) {
+        self._watched = watch(&self.process);
+    }
+}
+
 impl Drop for Broker {
     fn drop(&mut self) {
         // A failed test must not leave a broker behind; one that has ended is no error.
