@@ -207,6 +207,8 @@ def the_return(prometheus: Prometheus) -> None:
         node.broker.start()
         logged([node], "starting", last_run="killed")
         logged([ONE], "broker_unfenced", node=node.id, restarted=True)
+    health("one-replica", "lonely", code=0)
+    seedlog("cluster reassign lonely --replication-factor 3 --wait")
     becomes_healthy(prometheus)
     assert any("it was elected after controller" in it["message"] for it in ONE.events("controller_elected"))
     held("the return of both brokers")

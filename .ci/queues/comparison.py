@@ -162,10 +162,10 @@ def sessions(new: Callable[..., Scene]) -> Steps:
     yield "a session epoch out of turn", "a new record" if is_new else found
 
 
-def responses(binary: str, port: int) -> dict[str, object]:
+def responses(binary: str, port: int, *of_all: str) -> dict[str, object]:
     with ExitStack() as stack:
         def new(name: str, *configs: str) -> Scene:
-            return Scene(binary, port, name, stack, *configs)
+            return Scene(binary, port, name, stack, *of_all, *configs)
 
         return {name: it for story in (members, deliveries, attempts, sessions) for name, it in story(new)}
 
@@ -176,7 +176,8 @@ def is_expected(step: str, own: object, theirs: object) -> bool:
 
 def run(binary: str, folder: Path) -> None:
     with dev(binary, folder / "seedlog") as broker:
-        own = responses(binary, broker.port)
+        # Kafka has no dead letters. A rejected record would count as lag until its letter is written.
+        own = responses(binary, broker.port, "errors.deadletterqueue.topic.name=")
     address = f"127.0.0.1:{(port := free_port())}"
     with jvm.kafka(java(), folder, {
         **jvm.listeners(1, address, {1: f"127.0.0.1:{free_port()}"}),
