@@ -64,6 +64,8 @@ def run(binary: str, folder: Path) -> None:
         with counting(old, folder, "sink") as both, closing(Member(old, INPUT, "earliest")) as first:
             await_counts(old, both, AT_ONCE)
             wait_until("the group's records", lambda: len(first.poll()) == AT_ONCE, LIMIT_SECONDS)
+            internal = "changelog", "repartition"
+            wait_until("copies of Streams' topics", lambda: all(it in target.seedlog("topic", "ls") for it in internal))
             refused = target.brokers[1].attempt("mirror", "promote", "*", "--from", old)
             assert "still reads these topics" in refused.stderr, refused
         [savepoint] = [it for it in both[1].printed().splitlines() if it.startswith("file:")]
