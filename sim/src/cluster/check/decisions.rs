@@ -117,6 +117,8 @@ mod tests {
 
     use super::*;
     use crate::cluster::Plan;
+    use crate::cluster::check::balance::{self, DefaultFactors};
+    use crate::cluster::clients::probes;
     use crate::cluster::scenario::workload::PLAIN;
     use crate::cluster::world::{Options, World};
 
@@ -145,6 +147,25 @@ mod tests {
     fn rule(old: &Image, new: &Image, frozen: u8) -> Option<&'static str> {
         let verdict = check_undisturbed(old, new, frozen).and(check_eligible(old, new, 0));
         verdict.err().map(|it| it.0)
+    }
+
+    #[test]
+    fn only_a_topic_that_named_no_factor_grows() {
+        let (new, id) = healthy();
+        let mut state = new.partition(id).expect("it exists").clone();
+        state.replicas.pop();
+        let range = PartitionsRecord {
+            topic: id.topic,
+            first: id.index,
+            count: 1,
+            state,
+        };
+        let old = after(&new, Record::Partitions(range));
+        let rule = |it: &DefaultFactors| balance::check(&old, &new, Some(it)).map_err(|it| it.0);
+        let mut defaults = DefaultFactors::default();
+        assert_eq!(rule(&defaults), Err("factor-changed"));
+        defaults.note(&probes::new_topic(PLAIN, false));
+        assert_eq!(rule(&defaults), Ok(()));
     }
 
     #[test]

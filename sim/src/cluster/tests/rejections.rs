@@ -6,6 +6,7 @@ use seedlog_core::api::*;
 use seedlog_core::contract::{CloseReason, Effects, Input, Note, TransactionEvent};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId};
+use seedlog_core::image::{ConfigsRecord, Record};
 use seedlog_core::metadata::OFFSETS_TOPIC;
 use seedlog_net::consumer::topic_ref;
 
@@ -405,6 +406,22 @@ fn a_transaction_that_times_out_early_is_rejected() {
     let timed_out = Note::Transaction(TransactionEvent::TimedOut { id });
     let verdict = world.note(world.nodes[0].place(0), &timed_out);
     assert_eq!(verdict.map_err(|it| it.0), Err("early-timeout"));
+}
+
+#[test]
+fn three_brokers_without_a_min_isr_are_rejected() {
+    let mut world = world_at("", Phase::Reading);
+    world.history.sound_us = Some(0);
+    assert_eq!(world.check_default_min_isr(), Ok(()));
+    let image = world.monitor.images.values_mut().next_back();
+    let image = image.expect("there is metadata");
+    let none = ConfigsRecord {
+        resource_type: RESOURCE_BROKER,
+        ..Default::default()
+    };
+    image.apply(&[Record::Configs(none)], image.offset());
+    let verdict = world.check_default_min_isr();
+    assert_eq!(verdict.map_err(|it| it.0), Err("min-isr-default"));
 }
 
 #[test]
