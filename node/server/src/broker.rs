@@ -359,6 +359,20 @@ impl Shards {
         }
     }
 
+    fn bootstrap(
+        &self,
+        options: &Options,
+    ) -> impl Future<Output = Result<Option<AuthorizerMode>, ServerError>> + use<> {
+        let shards = self.senders[..usize::from(self.wanted)].to_vec();
+        let status = self.handle.status.clone();
+        bootstrap::run(
+            options.bootstrap_user.clone(),
+            shards,
+            status,
+            options.label(),
+        )
+    }
+
     /// Opens the listeners after the bootstrap, and reports that the broker serves. If its settings are refused, it
     /// begins a clean stop instead, because it may already lead partitions.
     fn open(
@@ -433,9 +447,7 @@ impl Shards {
                     if serving == wanted {
                         data_dir.check_present(&mut watched, self.wanted)?;
                         reserve_checkpoints(&data_dir.path, options.journal_bytes.max);
-                        let shards = self.senders[..wanted].to_vec();
-                        let status = self.handle.status.clone();
-                        bootstrap.spawn_local(bootstrap::run(options.bootstrap_user.clone(), shards, status, options.label()));
+                        bootstrap.spawn_local(self.bootstrap(options));
                     }
                 },
                 Some(Ok(outcome)) = bootstrap.join_next(), if stopping.is_none() => {

@@ -203,28 +203,7 @@ impl Scrape {
             "When the broker started, since 1970",
             status.started_at.as_secs_f64(),
         )?;
-        if let Some(space) = status.space.read() {
-            page.gauge(
-                "seedlog_disk_total_bytes",
-                "The size of the data directory's file system",
-                space.total,
-            )?;
-            page.gauge(
-                "seedlog_disk_used_bytes",
-                "Bytes in use on that file system, by any program",
-                space.used,
-            )?;
-            page.gauge(
-                "seedlog_disk_free_bytes",
-                "Bytes that the broker may still write there",
-                space.usable,
-            )?;
-        }
-        page.gauge(
-            "seedlog_disk_full",
-            "1 while the file system has no space for segments",
-            i64::from(status.is_disk_full()),
-        )?;
+        self.write_disk(page)?;
         page.gauge(
             "seedlog_broker_pending_settings",
             "1 while the cluster has not taken this node's settings for all brokers",
@@ -255,6 +234,32 @@ impl Scrape {
             "seedlog_metrics_truncated",
             "1 if --metrics-max-items has left out items of this kind",
             is_cut,
+        )
+    }
+
+    fn write_disk(&self, page: &mut Page) -> fmt::Result {
+        let status = &self.status;
+        if let Some(space) = status.space.read() {
+            page.gauge(
+                "seedlog_disk_total_bytes",
+                "The size of the data directory's file system",
+                space.total,
+            )?;
+            page.gauge(
+                "seedlog_disk_used_bytes",
+                "Bytes in use on that file system, by any program",
+                space.used,
+            )?;
+            page.gauge(
+                "seedlog_disk_free_bytes",
+                "Bytes that the broker may still write there",
+                space.usable,
+            )?;
+        }
+        page.gauge(
+            "seedlog_disk_full",
+            "1 while the file system has no space for segments",
+            i64::from(status.is_disk_full()),
         )
     }
 
