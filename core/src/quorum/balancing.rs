@@ -188,6 +188,8 @@ fn next_removal_step(view: &View, node: NodeId) -> Option<Step> {
         return Some(Step::Append(removal::remove(image, node)));
     }
     let request = match successor(view, node).filter(|_| voters.len() <= VOTERS_KEPT) {
+        // It may only have missed a heartbeat, and nothing would promote it later.
+        Some(node) if !is_healthy(view, node) => return None,
         Some(node) => Request::AddRaftVoter(AddRaftVoterRequest {
             node,
             ..Default::default()
@@ -200,7 +202,7 @@ fn next_removal_step(view: &View, node: NodeId) -> Option<Step> {
     voters::wanted(view, &request)?.ok().map(Step::Voters)
 }
 
-/// An observer that can vote in place of `node`. No broker replaces a node that is only a controller.
+/// The best observer to vote in place of `node`. No broker replaces a node that is only a controller.
 fn successor(view: &View, node: NodeId) -> Option<NodeId> {
     let image = view.image;
     let replaces_broker = image.members().get(&node)?.is_broker;
@@ -208,7 +210,7 @@ fn successor(view: &View, node: NodeId) -> Option<NodeId> {
         (replaces_broker || !it.is_broker)
             && !view.voters().contains(&it.node)
             && !image.is_decommissioning(it.node)
-            && is_healthy(view, it.node)
     });
-    candidates.min_by_key(|it| it.is_broker).map(|it| it.node)
+    let best = candidates.min_by_key(|it| (!is_healthy(view, it.node), it.is_broker));
+    best.map(|it| it.node)
 }

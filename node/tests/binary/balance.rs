@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use crate::cluster::{consumed, member, produce};
+use crate::cluster::{consumed, logged, member, produce};
 use crate::operate::{run, succeeds, wait_for_output};
 use crate::process::*;
 
@@ -59,7 +59,8 @@ fn a_fourth_broker_is_filled_and_then_takes_the_place_of_a_voter() {
     assert!(printed.contains("not confirmed"), "{printed}");
 
     // The command's own broker is the one that goes.
-    assert!(run(&first, "cluster decommission 1").contains("the voters are 2,3,4"));
+    let done = run(&first, "cluster decommission 1");
+    assert!(done.contains("the voters are 2,3,4"), "{done}");
     wait_for_members(&second, "replicas=8", 3);
     assert_eq!(consumed(&fourth, ""), Vec::from_iter(0..100));
     drop(first);
@@ -72,6 +73,26 @@ fn a_fourth_broker_is_filled_and_then_takes_the_place_of_a_voter() {
     let again = started(&mut node(&data, 8200, 1));
     wait_for_members(&again, "replicas=0", 1);
     drop((again, second, _third, fourth));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_voter_leaves_only_once_an_observer_can_take_its_place() {
+    let data = scratch_dir("awaited-voter");
+    let voters = [1, 2, 3]
+        .map(|id| spawned(&mut node(&data, 8240, id)))
+        .map(ready);
+    drop(started(&mut node(&data, 8240, 4)));
+    wait_for_members(&voters[1], "fenced", 1);
+    let mut command = seedlog();
+    command.args(["cluster", "decommission", "1", "-b", &voters[1].address]);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = command.spawn().expect("run");
+    logged(&mut process, "wait for broker 4");
+    let fourth = started(&mut node(&data, 8240, 4));
+    let out = ended(process);
+    assert!(out.stdout.ends_with(b"the voters are 2,3,4\n"), "{out:?}");
+    drop((voters, fourth));
     fs::remove_dir_all(&data).expect("removed");
 }
 

@@ -15,7 +15,7 @@ use seedlog_core::image::balancing::{DECOMMISSIONING, REBALANCE_RATE};
 use serde_json::json;
 
 use super::model::{self, rate};
-use super::obstacles::{Obstacles, awaited_broker, of_drain};
+use super::obstacles::{Obstacles, awaited_broker, awaited_voter, of_drain};
 use super::rebalance::delete;
 use crate::confirmation::confirm;
 use crate::error::CommandError;
@@ -172,10 +172,7 @@ fn wait(client: &mut Client, node: NodeId) -> Result<Vec<NodeId>, CommandError> 
         let brokers = model::brokers(client, &[]).unwrap_or_default();
         let targets = cluster::targets(client).unwrap_or_default();
         let obstacle = of_drain(&left, &brokers).or_else(|| awaited_broker(&targets, &brokers));
-        let is_last_voter = matches!(&quorum.voters[..], [it] if it.node == node);
-        let needs_voter = (left.is_empty() && is_last_voter).then(|| {
-            "the node is the last voter: unless the controller promotes another, run `seedlog cluster add-voter`".into()
-        });
+        let needs_voter = awaited_voter(&quorum, node, &brokers).filter(|_| left.is_empty());
         obstacles.report(&bar, obstacle.or(needs_voter));
         std::thread::sleep(POLL_INTERVAL);
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use indicatif::ProgressBar;
 use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::{Partitions, ReassignmentTarget, TopicPartition};
+use seedlog_core::api::DescribedQuorum;
 use seedlog_core::balance::{Broker, BrokerState};
 use seedlog_core::ids::NodeId;
 
@@ -36,6 +37,23 @@ pub fn awaited_broker(
             node.0
         ))
     })
+}
+
+/// Why a drained node may have to keep its vote.
+pub fn awaited_voter(quorum: &DescribedQuorum, node: NodeId, brokers: &[Broker]) -> Option<String> {
+    let votes = |node| quorum.voters.iter().any(|it| it.node == node);
+    let mut down = brokers.iter().filter(|it| it.state == BrokerState::Down);
+    match (quorum.voters.len(), down.find(|it| !votes(it.node))) {
+        _ if !votes(node) => None,
+        (..=3, Some(it)) => Some(format!(
+            "the node's vote may have to wait for broker {}, which is down: start it, or decommission it",
+            it.node.0
+        )),
+        (1, None) => Some(
+            "the node is the last voter: unless the controller promotes another, run `seedlog cluster add-voter`".into(),
+        ),
+        _ => None,
+    }
 }
 
 /// One of a draining broker's partitions that the controller cannot begin to move.
