@@ -146,6 +146,8 @@ pub struct LastRequest {
     /// The connection, or `None` if the broker has refused it.
     pub conn: Option<ConnId>,
     pub sent_us: u64,
+    /// When the client's timeout ends.
+    pub due_us: u64,
     pub is_open: bool,
     /// Whether the client's timeout is longer than a healthy broker takes.
     pub is_patient: bool,

@@ -2,13 +2,15 @@
 //!
 //! A broker that is cut off from its peers still receives requests from clients.
 
-use seedlog_core::api::{Request, Response};
+use seedlog_core::api::table::ApiRequest;
+use seedlog_core::api::{JoinGroupRequest, Request, Response, SyncGroupRequest};
 use seedlog_core::ids::{CallId, ConnId};
 
 use super::connections::client_of;
 use super::{Event, World};
 use crate::cluster::clients::{Client, Context};
 use crate::cluster::history::Phase;
+use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{Verdict, require};
 use crate::kernel::trace::words;
 
@@ -79,6 +81,7 @@ impl World {
             timeout_us *= 4;
         }
         let timeout_us = if waits { timeout_us } else { 100 };
+        self.clients[index].call.due_us = now_us + delay_us + timeout_us;
         self.after(delay_us + timeout_us, Event::Timeout(index, number));
         self.judge_step()
     }
@@ -113,8 +116,24 @@ impl World {
         let is_due = self.history.is_sound_since(call.sent_us)
             && !self.is_frozen(call.node)
             && (self.history.frozen == 0 || self.availability.all_have_served(call.sent_us));
+        let is_hung = call.is_patient && is_due;
+        // The coordinator answers these when a timeout of the group ends.
+        if is_hung
+            && [JoinGroupRequest::API.key, SyncGroupRequest::API.key]
+                .contains(&client.awaited_api().key)
+        {
+            let held_us = self
+                .history
+                .drills
+                .congested_us(call.node, call.sent_us..self.now_us);
+            let left_us = (call.due_us + held_us).saturating_sub(self.now_us);
+            if self.findings.excuses(Excuse::PoolFull, left_us > 0) {
+                self.after(left_us, Event::Timeout(index, number));
+                return Ok(());
+            }
+        }
         require!(
-            !(call.is_patient && is_due),
+            !is_hung,
             "hung-call",
             "{} has had no response from n{} since {} us",
             client.name,
