@@ -1,6 +1,6 @@
 //! Reads and changes the registry with the rights of one client.
 
-use std::cell::Ref;
+use std::cell::{LazyCell, Ref};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -29,6 +29,10 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A known id changes only with a permanent delete or with the whole topic, so not every fetch catches up.
 const DECODING_AGE_MAX: Duration = Duration::from_secs(1);
 const FIRST_VERSIONS: usize = 8;
+
+fn change_deadline() -> Instant {
+    Instant::now() + CHANGE_TIMEOUT
+}
 
 pub struct Registry {
     store: Store,
@@ -101,7 +105,7 @@ impl RegistryClient {
     ) -> Result<T> {
         self.registry
             .store
-            .change(Instant::now() + CHANGE_TIMEOUT, |state, _| decide(state))
+            .change(change_deadline(), |state, _| decide(state))
             .await
     }
 
@@ -311,13 +315,7 @@ impl RegistryClient {
         self.find(search).await
     }
 
-    async fn import(
-        &self,
-        subject: &str,
-        proposal: &Proposal,
-        id: i32,
-        until: Instant,
-    ) -> Result<Version> {
+    async fn import(&self, subject: &str, proposal: &Proposal, id: i32) -> Result<Version> {
         self.require(AlterConfigs, None).await?;
         self.require_references(proposal).await?;
         let decide = |state: &State, now| match state.mode(Some(subject)) {
@@ -326,22 +324,23 @@ impl RegistryClient {
                 "Subject {subject} is not in import mode"
             ))),
         };
-        self.registry.store.change(until, decide).await
+        self.registry.store.change(change_deadline(), decide).await
     }
 
     /// Registers a schema for a client that may write the subject.
     pub(super) async fn register(&self, subject: &str, proposal: &Proposal) -> Result<Version> {
-        let until = Instant::now() + CHANGE_TIMEOUT;
         if let Some(id) = proposal.id {
             self.catch_up().await?;
             if self.state().mode(Some(subject)) == Mode::Import {
-                return self.import(subject, proposal, id, until).await;
+                return self.import(subject, proposal, id).await;
             }
         }
         let found = self.look_up(subject, proposal, Deleted::Hidden).await?;
         if let Some(found) = found.filter(|it| proposal.id.is_none_or(|id| id == it.id)) {
             return Ok(found);
         }
+        // The first checks have a limit of their own, and take nothing from the time for the change.
+        let until = LazyCell::new(change_deadline);
         loop {
             // The checks run outside the broker's turn to change, because they may take seconds.
             let checked = self.state().candidate(subject, proposal, Deleted::Hidden)?;
@@ -363,7 +362,7 @@ impl RegistryClient {
                     answer: Some(answer),
                 })
             };
-            if let Some(version) = self.registry.store.change(until, decide).await? {
+            if let Some(version) = self.registry.store.change(*until, decide).await? {
                 return Ok(version);
             }
         }

@@ -64,10 +64,7 @@ fn deep_and_huge_schemas_get_an_error() {
             "bytes",
         ),
     ] {
-        // On a busy machine, parsing can use up the time for the change.
-        let offers = std::iter::repeat_with(|| offer(&webs[0], "s", schema_type, &schema));
-        let answer = offers.take(5).find(|it| it.body["error_code"] != 50002);
-        answer.expect("a verdict").fails(code, cause);
+        offer(&webs[0], "s", schema_type, &schema).fails(code, cause);
     }
     assert_eq!(register(&webs[0], "s", r#""int""#), 1);
 }
