@@ -22,6 +22,8 @@ pub const REBALANCE_DELAY_MS_DEFAULT: u64 = 15 * 60_000;
 /// The default of [`REBALANCE_RATE`], during a decommissioning, with [`AUTO_REBALANCE`] and for a topic that grows.
 /// Otherwise there is none.
 pub const REBALANCE_RATE_DEFAULT: u64 = 100 << 20;
+/// A decommissioning leaves this many voters if it can promote others, because fewer survive no failure.
+pub const VOTERS_KEPT: usize = 3;
 
 /// The name of a pseudo broker resource whose configs list the removed data directories, as node id and directory id.
 /// No request can name it, and builds of every feature level keep it.

@@ -11,6 +11,7 @@ use super::voters;
 use crate::api::{AddRaftVoterRequest, RemoveRaftVoterRequest, Request};
 use crate::balance::{Broker, BrokerState, Partition, Planner};
 use crate::ids::{NodeId, PartitionId};
+use crate::image::balancing::VOTERS_KEPT;
 use crate::image::{DEFAULT_REPLICAS, Image, MemberRecord, PartitionState, Record};
 use crate::metadata::{reassign, removal};
 use crate::time::Instant;
@@ -21,8 +22,6 @@ const INTERVAL_MS: u64 = 500;
 const PARTITIONS_PER_MS: u64 = 10;
 /// The controller begins no reassignment while this many are in progress.
 const MOVES_MAX: usize = 64;
-/// A decommissioning leaves this many voters if it can promote others, because fewer survive no failure.
-const VOTERS_KEPT: usize = 3;
 
 /// The controller's next action.
 pub enum Step {

@@ -88,7 +88,7 @@ fn a_voter_leaves_only_once_an_observer_can_take_its_place() {
     command.args(["cluster", "decommission", "1", "-b", &voters[1].address]);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
-    logged(&mut process, "wait for broker 4");
+    logged(&mut process, "start, repair or decommission 4");
     let fourth = started(&mut node(&data, 8240, 4));
     let out = ended(process);
     assert!(out.stdout.ends_with(b"the voters are 2,3,4\n"), "{out:?}");

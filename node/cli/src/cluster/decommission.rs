@@ -22,6 +22,8 @@ use crate::error::CommandError;
 use crate::output::{Output, bar_of, ids};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A vote moves within this many polls, unless the controller has nobody to promote.
+const VOTE_POLLS: u32 = 10;
 
 #[derive(Args, Debug)]
 pub struct Decommission {
@@ -134,7 +136,7 @@ fn look(
 /// Waits until the controller no longer knows the node. Returns the voters then.
 fn wait(client: &mut Client, node: NodeId) -> Result<Vec<NodeId>, CommandError> {
     let bar = bar_of(0, "{wide_bar} {pos} of {len} replicas moved, {eta} left");
-    let (mut was_marked, mut obstacles) = (false, Obstacles::default());
+    let (mut was_marked, mut drained_polls, mut obstacles) = (false, 0, Obstacles::default());
     let brokers = cluster::cluster(client)?.brokers.into_iter();
     let others = Vec::from_iter(
         brokers
@@ -172,7 +174,12 @@ fn wait(client: &mut Client, node: NodeId) -> Result<Vec<NodeId>, CommandError> 
         let brokers = model::brokers(client, &[]).unwrap_or_default();
         let targets = cluster::targets(client).unwrap_or_default();
         let obstacle = of_drain(&left, &brokers).or_else(|| awaited_broker(&targets, &brokers));
-        let needs_voter = awaited_voter(&quorum, node, &brokers).filter(|_| left.is_empty());
+        drained_polls = if left.is_empty() {
+            drained_polls + 1
+        } else {
+            0
+        };
+        let needs_voter = awaited_voter(&quorum, node).filter(|_| drained_polls > VOTE_POLLS);
         obstacles.report(&bar, obstacle.or(needs_voter));
         std::thread::sleep(POLL_INTERVAL);
     }

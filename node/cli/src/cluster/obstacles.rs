@@ -8,6 +8,9 @@ use seedlog_client::cluster::{Partitions, ReassignmentTarget, TopicPartition};
 use seedlog_core::api::DescribedQuorum;
 use seedlog_core::balance::{Broker, BrokerState};
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::balancing::VOTERS_KEPT;
+
+use crate::output::ids;
 
 /// Prints each obstacle once.
 #[derive(Default)]
@@ -39,21 +42,23 @@ pub fn awaited_broker(
     })
 }
 
-/// Why a drained node may have to keep its vote.
-pub fn awaited_voter(quorum: &DescribedQuorum, node: NodeId, brokers: &[Broker]) -> Option<String> {
-    let votes = |node| quorum.voters.iter().any(|it| it.node == node);
-    let mut down = brokers.iter().filter(|it| it.state == BrokerState::Down);
-    match (quorum.voters.len(), down.find(|it| !votes(it.node))) {
-        _ if !votes(node) => None,
-        (..=3, Some(it)) => Some(format!(
-            "the node's vote may have to wait for broker {}, which is down: start it, or decommission it",
-            it.node.0
-        )),
-        (1, None) => Some(
-            "the node is the last voter: unless the controller promotes another, run `seedlog cluster add-voter`".into(),
-        ),
-        _ => None,
+/// Why a node that has been drained for a while still has its vote.
+pub fn awaited_voter(quorum: &DescribedQuorum, node: NodeId) -> Option<String> {
+    if quorum.voters.len() > VOTERS_KEPT || quorum.voters.iter().all(|it| it.node != node) {
+        return None;
     }
+    let observers = Vec::from_iter(quorum.observers.iter().map(|it| it.node));
+    let mut steps = Vec::new();
+    if !observers.is_empty() {
+        steps.push(format!(
+            "the node's vote waits for a healthy observer: start, repair or decommission {}",
+            ids(&observers)
+        ));
+    }
+    if quorum.voters.len() == 1 {
+        steps.push("the last voter can also be replaced with `seedlog cluster add-voter`".into());
+    }
+    (!steps.is_empty()).then(|| steps.join("; "))
 }
 
 /// One of a draining broker's partitions that the controller cannot begin to move.

@@ -44,6 +44,18 @@ fn a_controller_decommissions_itself_and_an_observer_takes_its_vote() {
 }
 
 #[test]
+fn a_decommissioned_voter_keeps_its_vote_while_the_only_observer_is_down() {
+    let mut world = without_clients(&plan_of("brokers 4\nobservers 1"), 0);
+    world.verbs(&["wait", "crash n0"], 3_000);
+    world.history.decommissioned.insert(NodeId(3));
+    world.history.unregistered.insert(NodeId(3));
+    assert_eq!(world.verb("decommission n1 n3", 8_000), ["answered NONE"]);
+    assert_eq!(world.monitor.voters.newest(), 0b1110);
+    world.verb("start n0", 8_000);
+    assert_eq!(world.monitor.voters.newest(), 0b0111);
+}
+
+#[test]
 fn a_decommissioned_directory_cannot_register_again() {
     let plan = plan_of("brokers 4\nobservers 1");
     let responses = |bug| {
