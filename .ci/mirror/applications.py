@@ -54,6 +54,10 @@ def expect_counts(addresses: str, topic: str, inputs: int) -> None:
     assert found == wanted, f"{topic} lacks {list(wanted - found)[:5]}, and has too many {list(found - wanted)[:5]}"
 
 
+def names_streams_topics(printed: str) -> bool:
+    return "changelog" in printed and "repartition" in printed
+
+
 def run(binary: str, folder: Path) -> None:
     with (kafka(folder) as source, Cluster(binary, folder / "seedlog") as target,
           mirror(binary, folder, source.addresses, target.addresses)):
@@ -64,8 +68,7 @@ def run(binary: str, folder: Path) -> None:
         with counting(old, folder, "sink") as both, closing(Member(old, INPUT, "earliest")) as first:
             await_counts(old, both, AT_ONCE)
             wait_until("the group's records", lambda: len(first.poll()) == AT_ONCE, LIMIT_SECONDS)
-            internal = "changelog", "repartition"
-            wait_until("copies of Streams' topics", lambda: all(it in target.seedlog("topic", "ls") for it in internal))
+            wait_until("copies of Streams' topics", lambda: names_streams_topics(target.seedlog("topic", "ls")))
             refused = target.brokers[1].attempt("mirror", "promote", "*", "--from", old)
             assert "still reads these topics" in refused.stderr, refused
         [savepoint] = [it for it in both[1].printed().splitlines() if it.startswith("file:")]

@@ -162,10 +162,10 @@ def sessions(new: Callable[..., Scene]) -> Steps:
     yield "a session epoch out of turn", "a new record" if is_new else found
 
 
-def responses(binary: str, port: int, *of_all: str) -> dict[str, object]:
+def responses(binary: str, port: int, *group_configs: str) -> dict[str, object]:
     with ExitStack() as stack:
         def new(name: str, *configs: str) -> Scene:
-            return Scene(binary, port, name, stack, *of_all, *configs)
+            return Scene(binary, port, name, stack, *group_configs, *configs)
 
         return {name: it for story in (members, deliveries, attempts, sessions) for name, it in story(new)}
 

@@ -164,6 +164,8 @@ fn a_resend_replaces_no_later_value_of_a_compacted_key() {
     resend.args(words("group resend q --execute -b"));
     let out = output_of(resend.arg(&broker.address));
     assert!(refused(&out).contains("some letters wait"), "{out:?}");
+    let reasons = String::from_utf8_lossy(&out.stdout);
+    assert!(reasons.contains("a later record"), "{out:?}");
     assert_eq!(run(&broker, "consume t --from 3 --until-end"), "b\n");
     run(&broker, "group resend q --execute --force");
     assert_eq!(run(&broker, "consume t --from 3 --until-end"), "b\na\n");
