@@ -63,7 +63,9 @@ class Model:
             return self.folder_syncs.setdefault(event.path, []).append(event)
         file = self.names.get(event.path)
         if file is None:
-            assert not self.inside(event.path), f"{name} of an unknown file {event.path}"
+            # A checkpoint's thread may sync a segment that another thread has just deleted. That promises nothing.
+            late = name == "fdatasync" and any((event.path, "gone") in changes for _, _, changes in self.entries)
+            assert late or not self.inside(event.path), f"{name} of an unknown file {event.path}"
             return None
         if name in ("fsync", "fdatasync"):
             file.syncs.append(event)
